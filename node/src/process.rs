@@ -184,7 +184,7 @@ impl<E: Engine> NodeProcess<E> {
         disk::start(&context, &mut running);
         admissions::learn(&context, None);
         let routes = Routes::new()
-            .service(AuthorityService::server(Arc::clone(&context)))
+            .service(AuthorityService::server(Arc::clone(&context), running.stopped()))
             .service(FoundingService::server(Arc::clone(&beginning)));
         running.serve(clients, routes);
         drivers::start(&context, &mut running);

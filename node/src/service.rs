@@ -24,9 +24,12 @@ mod support;
 
 use std::sync::{Arc, PoisonError};
 
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, StreamExt};
 use redlatch_base::transport;
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, server_type};
+use redlatch_link::nodes::allowed_wait;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
@@ -40,13 +43,19 @@ pub(crate) use cluster::StateDigestCache;
 pub(crate) use queue::StepErrors;
 pub(crate) use stalls::StepTimers;
 
+/// Resolves when the node begins to stop.
+type Stopped = Shared<BoxFuture<'static, ()>>;
+
 /// The service.
-pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>);
+pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>, Stopped);
 
 impl<E: Engine> AuthorityService<E> {
     /// The tonic service.
-    pub(crate) fn server(context: Arc<NodeContext<E>>) -> server_type!(AuthorityServer<AuthorityService<E>>) {
-        AuthorityServer::new(AuthorityService(context))
+    pub(crate) fn server(
+        context: Arc<NodeContext<E>>,
+        stopped: impl Future<Output = ()> + Send + 'static,
+    ) -> server_type!(AuthorityServer<AuthorityService<E>>) {
+        AuthorityServer::new(AuthorityService(context, stopped.boxed().shared()))
     }
 
     /// The caller, if it may make a call with this access.
@@ -111,7 +120,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
     async fn journal(&self, request: Request<v1::JournalRequest>) -> Result<Response<Self::JournalStream>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         let stream = journal::leaves(&self.0, caller, request.get_ref());
-        Ok(Response::new(stream))
+        // A stream that follows the journal would delay the stop. Any other stream must not end before the journal does.
+        Ok(Response::new(if request.get_ref().follow { stream.take_until(self.1.clone()).boxed() } else { stream }))
     }
 
     async fn resource(&self, request: Request<v1::ResourceRequest>) -> Result<Response<v1::ResourceResponse>, Status> {
@@ -150,7 +160,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn work(&self, request: Request<v1::WorkRequest>) -> Result<Response<v1::WorkResponse>, Status> {
         let caller = self.serving_caller(&request, Access::Enrolled)?;
-        checks::work(&self.0, &caller, request.into_inner()).await.map(Response::new)
+        let wait = allowed_wait(&request);
+        checks::work(&self.0, &caller, request.into_inner(), wait).await.map(Response::new)
     }
 
     async fn crew(&self, request: Request<v1::CrewRequest>) -> Result<Response<v1::CrewResponse>, Status> {
@@ -218,7 +229,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn queue(&self, request: Request<v1::QueueRequest>) -> Result<Response<v1::QueueResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
-        queue::queue(&self.0, &caller, request.get_ref()).await.map(Response::new)
+        queue::queue(&self.0, &caller, request.get_ref(), allowed_wait(&request)).await.map(Response::new)
     }
 
     async fn feature(&self, request: Request<v1::FeatureRequest>) -> Result<Response<v1::FeatureResponse>, Status> {

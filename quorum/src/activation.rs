@@ -47,7 +47,7 @@ use crate::store::{self, FollowedV1, StorageError};
 use crate::vault::Vault;
 use crate::witness::StoredWitness;
 
-/// Pause between two reads of the journal.
+/// Pause between two reads of the journal. A read calls no node while the journal does not grow.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the end of the journal is compared with a majority of the nodes.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
@@ -124,7 +124,7 @@ impl<S: Store> Activation<S> {
         let mut saved_position = follower.position();
         let mut last_complete: Option<Monotonic> = None;
         loop {
-            match follower.read_on(|event| self.wanted(event)).await {
+            match follower.read_on_change(|event| self.wanted(event)).await {
                 Ok(batch) => {
                     if let Err(halt) = self.apply_batch(&batch, &follower, &mut saved_position, &condition).await {
                         self.halt(halt, &condition);

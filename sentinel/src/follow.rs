@@ -180,6 +180,7 @@ pub(crate) async fn journal<S: Store>(
     let mut saved_position = follower.position();
     let mut last_comparison: Option<Monotonic> = None;
     let mut last_heartbeats: Option<Monotonic> = None;
+    let mut is_notified = false;
     loop {
         if last_heartbeats.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL) {
             last_heartbeats = Some(Monotonic::now());
@@ -188,7 +189,9 @@ pub(crate) async fn journal<S: Store>(
             }
         }
         let mut is_busy = context.waits_for_journal().await;
-        match follower.read_on(wanted).await {
+        let read =
+            if is_busy || is_notified { follower.read_on(wanted).await } else { follower.read_on_change(wanted).await };
+        match read {
             Ok(batch) => {
                 is_busy |= !batch.at_end;
                 if let Some(trust) = &batch.trust {
@@ -213,7 +216,7 @@ pub(crate) async fn journal<S: Store>(
         }
         let pause = if is_busy { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE };
         // Read on after a timeout as well as after a notification.
-        let _ = world::timeout(pause, context.news.notified()).await;
+        is_notified = world::timeout(pause, context.news.notified()).await.is_ok();
     }
 }
 

@@ -24,7 +24,8 @@ use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
 const RESULTS_MAX: usize = 128;
 /// Most jobs that a runner names in one call.
 const NAMED_JOBS_MAX: usize = 1_024;
-/// How long the call of an idle runner waits for a job. After 300 ms a runner would ask another node too.
+/// How long the call of an idle runner waits for a job, unless the runner allows more. After 300 ms it would ask another
+/// node too. A longer wait also looks for a job this often, because the lease of another runner can end.
 const JOB_WAIT: Duration = Duration::from_millis(200);
 /// Most bytes of what a worker or reviewer announces, with its log.
 const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
@@ -132,6 +133,7 @@ pub(super) async fn work<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
     request: v1::WorkRequest,
+    allowed_wait: Duration,
 ) -> Result<v1::WorkResponse, Status> {
     let is_idle = caller.role == Role::Runner && request.running.is_empty();
     let begun = Monotonic::now();
@@ -139,10 +141,11 @@ pub(super) async fn work<E: Engine>(
     loop {
         applied.borrow_and_update();
         let answer = work_now(context, caller, request.clone())?;
-        let left = JOB_WAIT.saturating_sub(begun.elapsed());
+        let left = allowed_wait.max(JOB_WAIT).saturating_sub(begun.elapsed());
         let may_wait = is_idle && answer.job.is_none() && !left.is_zero();
-        let has_changed = may_wait && matches!(world::timeout(left, applied.changed()).await, Ok(Ok(())));
-        if !has_changed {
+        let looks_again = may_wait
+            && world::timeout(left.min(JOB_WAIT), applied.changed()).await.map_or(left > JOB_WAIT, |it| it.is_ok());
+        if !looks_again {
             return Ok(answer);
         }
     }

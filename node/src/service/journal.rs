@@ -37,7 +37,7 @@ struct LeafStream<E: Engine> {
 }
 
 /// Leaves from the requested position on. With `follow` the stream continues until the caller
-/// disconnects or is revoked.
+/// disconnects or is revoked, or the node stops.
 pub(super) fn leaves<E: Engine>(
     context: &Arc<NodeContext<E>>,
     caller: PeerIdentity,

@@ -19,7 +19,8 @@ use super::checks::check_leads;
 
 /// How long after its last call a gate's service counts as running.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// How long a call waits for a change. A little later, its client would ask a second node.
+/// How long a call waits for a change, unless its client allows more. A little later, the client would ask a second node.
+/// A longer wait checks this often whether the node still leads.
 const CHANGE_WAIT: Duration = Duration::from_millis(200);
 
 /// The last error of each open request, as its gate has reported it.
@@ -61,6 +62,7 @@ pub(super) async fn queue<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
     request: &v1::QueueRequest,
+    allowed_wait: Duration,
 ) -> Result<v1::QueueResponse, Status> {
     check_leads(context)?;
     if request.is_carrying && caller.role == Role::Gate {
@@ -72,7 +74,7 @@ pub(super) async fn queue<E: Engine>(
         }
     }
     let mut applied_positions = context.raft.watch_applied_position();
-    let until = Monotonic::now().plus(CHANGE_WAIT);
+    let until = Monotonic::now().plus(allowed_wait.max(CHANGE_WAIT));
     loop {
         applied_positions.borrow_and_update();
         let entries = context.raft.read(|state| gates::queue(&state.authority, &request.repository));
@@ -86,9 +88,10 @@ pub(super) async fn queue<E: Engine>(
             }
             applied_positions.changed().await
         };
-        let may_wait = version == request.known_version && !left.is_zero();
-        let has_applied_more = may_wait && matches!(world::timeout(left, applied).await, Ok(Ok(())));
-        if !has_applied_more {
+        let may_wait = version == request.known_version && !left.is_zero() && context.raft.leads();
+        let looks_again = may_wait
+            && world::timeout(left.min(CHANGE_WAIT), applied).await.map_or(left > CHANGE_WAIT, |it| it.is_ok());
+        if !looks_again {
             let carriers = context.carriers.names_within(SILENCE_MAX);
             return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });
         }

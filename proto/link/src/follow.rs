@@ -61,7 +61,7 @@ use history::HistorySearch;
 use replacement::ReplacementSearch;
 pub use trust::{Trust, TrustError, TrustV1};
 
-use crate::nodes::{CallError, Nodes};
+use crate::nodes::{CallError, EndWatch, Nodes};
 
 /// Timeout for the first leaf of an answer, and for each further leaf.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
@@ -145,6 +145,8 @@ pub struct Follower {
     turn_limit: Duration,
     /// The position at which the first expired turn began, since the reader has last caught up.
     doubted_from: Option<u64>,
+    /// Tells [`Follower::read_on_change`] that no node has a new leaf.
+    end_watch: Option<EndWatch>,
 }
 
 /// How often a leaf has failed.
@@ -194,6 +196,7 @@ impl Follower {
             turn_began: None,
             turn_limit: TURN_MIN,
             doubted_from: None,
+            end_watch: None,
         })
     }
 
@@ -262,6 +265,29 @@ impl Follower {
                 Ok(self.batch(news, false))
             }
         }
+    }
+
+    /// Like [`Follower::read_on`], but calls no node while all nodes wait with this reader for the next leaf. The caller
+    /// must still compare with a majority.
+    ///
+    /// # Errors
+    /// [`CallError`] if there is nothing to return. The next call asks another node.
+    pub async fn read_on_change(&mut self, wanted: impl Fn(&Event) -> Wanted) -> Result<Batch, CallError> {
+        let from = self.next;
+        if self.is_idle() && self.end_watch.as_ref().is_some_and(|it| it.is_quiet_at(from)) {
+            return Ok(self.batch(Vec::new(), true));
+        }
+        let batch = self.read_on(wanted).await?;
+        if batch.at_end && self.next == from && self.end_watch.as_ref().is_none_or(|it| it.needs_restart(from)) {
+            self.end_watch = Some(EndWatch::start(&self.reader, from));
+        }
+        Ok(batch)
+    }
+
+    /// Whether only a new leaf would give this reader work.
+    fn is_idle(&self) -> bool {
+        let is_reading = self.turn_began.is_some() || self.pending_point.is_some() || self.deferred.first().is_some();
+        !is_reading && !self.search.is_running() && !self.seeks_replacement()
     }
 
     fn batch(&mut self, news: Vec<(u64, FollowedEvent)>, at_end: bool) -> Batch {

@@ -31,6 +31,7 @@ pub mod rosters;
 mod subjects;
 mod submit;
 mod trust;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -53,6 +54,8 @@ use tonic::{Request, Response, Status};
 
 use attempts::Attempts;
 use call::{AttemptOutcome, call};
+pub(crate) use waiting::EndWatch;
+pub use waiting::allowed_wait;
 
 /// A generated client of one node.
 type Client = redlatch_base::client_type!(v1::authority_client::AuthorityClient);
@@ -356,7 +359,7 @@ impl Nodes {
         };
         let ask = async |client: &mut Client, it| client.receipt(it).await;
         let timeout = deadline.saturating_add(RECEIPT_GRACE);
-        let answer = self.ask_with_timeout(request, timeout, timeout, ask).await;
+        let answer = self.ask_with_timeout(request, timeout, timeout, Duration::ZERO, ask).await;
         let (_, answer) = answer?;
         Ok(answer.receipt)
     }
@@ -484,19 +487,20 @@ impl Nodes {
         deadline: Duration,
         ask: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
     ) -> Result<(&Peer, T), CallError> {
-        self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, ask).await
+        self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, Duration::ZERO, ask).await
     }
 
-    /// Like [`Nodes::ask`], with another timeout of each attempt.
+    /// Like [`Nodes::ask`], with another timeout of each attempt. The first node may delay its answer by `first_wait`.
     async fn ask_with_timeout<Q: Clone, T>(
         &self,
         message: Q,
         deadline: Duration,
         attempt_timeout: Duration,
+        first_wait: Duration,
         ask: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
     ) -> Result<(&Peer, T), CallError> {
         let start = |at| self.attempt(at, message.clone(), attempt_timeout, &ask);
-        let mut attempts = self.attempts(deadline);
+        let mut attempts = self.attempts(deadline).with_first_wait(first_wait);
         let mut failure = CallError::Unavailable(NO_ANSWER_IN_TIME.to_owned());
         let mut lacks_call = vec![false; self.0.peers.len()];
         while let Some((at, outcome)) = attempts.next(start).await {

@@ -127,14 +127,15 @@ impl<S: Store> Reader<S> {
 
     /// Reads the journal until the state is gone.
     pub(crate) async fn run(mut self) {
-        while let Ok(pause) = self.round().await {
+        let mut is_notified = false;
+        while let Ok(pause) = self.round(is_notified).await {
             // Read on after a timeout as well as after a notification.
-            let _ = world::timeout(pause, self.context.news.notified()).await;
+            is_notified = world::timeout(pause, self.context.news.notified()).await.is_ok();
         }
     }
 
     /// Reads once. Returns the pause before the next read.
-    async fn round(&mut self) -> Result<Duration, Stopping> {
+    async fn round(&mut self, is_notified: bool) -> Result<Duration, Stopping> {
         let (could_narrow, working) = self.context.pending_work().await;
         if !working && !self.lacks_intent {
             self.reread_interval = REREAD_INTERVAL_MIN;
@@ -142,7 +143,10 @@ impl<S: Store> Reader<S> {
             self.reread().await;
         }
         self.has_more = false;
-        match self.follower.read_on(wanted).await {
+        let is_idle = !(is_notified || working || self.lacks_intent);
+        let read =
+            if is_idle { self.follower.read_on_change(wanted).await } else { self.follower.read_on(wanted).await };
+        match read {
             Ok(batch) => {
                 self.has_more = !batch.at_end;
                 self.apply_batch(&batch).await?;

@@ -383,6 +383,37 @@ async fn leaves_a_node_that_stays_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_idle_reader_calls_no_node_until_any_node_has_a_new_leaf() {
+    let mut bench = Bench::new().await;
+    let cluster = bench.parties.cluster.clone();
+    let reads = || (1..=5).map(|node| cluster.received("read out", node)).sum::<usize>();
+    let idle = async {
+        loop {
+            let before = reads();
+            let position = bench.follower.position();
+            assert!(bench.follower.read_on_change(wanted).await.unwrap().at_end);
+            if bench.follower.position() == position && reads() == before {
+                break;
+            }
+        }
+    };
+    tokio::time::timeout(DEADLINE, idle).await.expect("a round without a call");
+    let end = bench.follower.position();
+
+    // The stream of node 1 stays silent, so another node must end the wait.
+    cluster.set_behaviour(1, NodeBehaviour::Behind);
+    let latch = bench.red("one");
+    bench.follower.reread(end);
+    let woken = async {
+        while bench.follower.position() <= latch {
+            let _ = bench.follower.read_on_change(wanted).await;
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, woken).await.expect("the latch is read");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn leaves_a_node_that_invents_leaves_and_reads_the_real_ones() {
     let mut bench = Bench::new().await;
     bench.parties.cluster.set_behaviour(1, NodeBehaviour::EndlessLeaves);

@@ -63,6 +63,11 @@ impl HistorySearch {
         Ok(HistorySearch { nodes: Nodes::new(dialer, &members)?, leaves: None, failures: 0, last_failed: None })
     }
 
+    /// Whether a search is in progress.
+    pub(super) fn is_running(&self) -> bool {
+        self.leaves.is_some()
+    }
+
     /// Also asks the nodes that were admitted since.
     pub(super) fn follow(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
         if let Ok(search) = HistorySearch::new(dialer, addresses)

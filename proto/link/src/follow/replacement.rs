@@ -74,6 +74,11 @@ impl Follower {
         }
     }
 
+    /// Whether a search is in progress or due.
+    pub(super) fn seeks_replacement(&self) -> bool {
+        self.replacement.current.is_some() || self.needs_search()
+    }
+
     fn needs_search(&self) -> bool {
         let own_epoch = self.trust.in_force().roster.roster_epoch;
         let later_roster = self.dialer.directory().roster().filter(|it| it.roster_epoch > own_epoch);

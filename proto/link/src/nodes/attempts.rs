@@ -70,6 +70,8 @@ struct Schedule {
     pause: Duration,
     /// Whether only one attempt may be open at a time.
     one_at_a_time: bool,
+    /// How long the first node may delay its answer before its silence counts.
+    first_wait: Duration,
 }
 
 impl Schedule {
@@ -82,6 +84,7 @@ impl Schedule {
             due: now,
             pause: PAUSE_MIN,
             one_at_a_time: false,
+            first_wait: Duration::ZERO,
         }
     }
 
@@ -106,7 +109,7 @@ impl Schedule {
             }
         };
         self.asked[node] = true;
-        self.due = now.plus(HEDGE_DELAY);
+        self.due = now.plus(HEDGE_DELAY + std::mem::take(&mut self.first_wait));
         Some(node)
     }
 
@@ -160,6 +163,12 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
     /// Allows only one open attempt, for a command that must not be sent twice.
     pub(super) fn one_at_a_time(mut self) -> Attempts<F> {
         self.schedule.one_at_a_time = true;
+        self
+    }
+
+    /// Lets the first node delay its answer, for a call that waits for work.
+    pub(super) fn with_first_wait(mut self, wait: Duration) -> Attempts<F> {
+        self.schedule.first_wait = wait;
         self
     }
 
@@ -325,6 +334,16 @@ mod tests {
         schedule.failed(1, RetryCause::Other, None, now);
         assert_eq!(schedule.wait(now), Some(PAUSE_MIN));
         assert_eq!(schedule.start(now), Some(2));
+    }
+
+    #[test]
+    fn only_the_first_node_may_delay_its_answer() {
+        let now = Monotonic::now();
+        let mut schedule = Schedule { first_wait: HOUR, ..Schedule::new(3, 0, now) };
+        assert_eq!(schedule.start(now), Some(0));
+        assert_eq!(schedule.wait(now), Some(HOUR + HEDGE_DELAY));
+        assert_eq!(schedule.start(now), Some(1));
+        assert_eq!(schedule.wait(now), Some(HEDGE_DELAY));
     }
 
     #[test]

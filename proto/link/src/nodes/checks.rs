@@ -5,7 +5,8 @@ use std::time::Duration;
 use redlatch_proto::v1;
 use redlatch_types::Digest;
 
-use super::{CallError, Client, Nodes};
+use super::waiting::{idle_wait, with_wait};
+use super::{ATTEMPT_TIMEOUT, CallError, Client, Nodes};
 
 impl Nodes {
     /// Returns the leader's jobs and results for a candidate, unproven.
@@ -27,8 +28,10 @@ impl Nodes {
 
     /// Tells the leader what a runner does, and returns its next job, unproven.
     pub async fn work(&self, request: v1::WorkRequest, time_left: Duration) -> Result<v1::WorkResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.work(it).await;
-        Ok(self.ask(request, time_left, ask).await?.1)
+        let is_idle = request.running.is_empty() && request.skipped.is_empty() && request.announcement.is_none();
+        let wait = idle_wait(is_idle, time_left);
+        let ask = async |client: &mut Client, it| client.work(with_wait(it)).await;
+        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.1)
     }
 
     /// Returns the workers and reviewers that ask the leader for work, unproven.

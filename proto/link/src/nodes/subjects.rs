@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use redlatch_proto::v1;
 use redlatch_types::records::ClientIdentityV1;
-use redlatch_types::{Canonical, NotCanonical};
+use redlatch_types::{Canonical, Digest, NotCanonical};
 
 use super::call::call;
-use super::{CallError, Nodes, misbehaved};
+use super::waiting::{idle_wait, with_wait};
+use super::{ATTEMPT_TIMEOUT, CallError, Nodes, misbehaved};
 
 impl Nodes {
     /// Returns every subject of the journal, also revoked ones, as one node shows them after a read point. The answer
@@ -40,7 +41,10 @@ impl Nodes {
 
     /// Returns the open landing requests, as the leader has them, unproven.
     pub async fn queue(&self, request: v1::QueueRequest, time_left: Duration) -> Result<v1::QueueResponse, CallError> {
-        let ask = async |client: &mut super::Client, it| client.queue(it).await;
-        Ok(self.ask(request, time_left, ask).await?.1)
+        // The version is the digest of the entries. A gate with an empty queue has no step to repeat.
+        let is_idle = request.is_carrying && request.known_version == Digest::of(&[]).0;
+        let wait = idle_wait(is_idle, time_left);
+        let ask = async |client: &mut super::Client, it| client.queue(with_wait(it)).await;
+        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.1)
     }
 }

@@ -224,7 +224,7 @@ impl Authority for Node {
             });
             return Ok(Response::new(Box::pin(leaves)));
         }
-        if from >= shared.size() {
+        if from >= shared.size() && !follow {
             shared.count_request("read out", self.id);
         }
         if !follow {
