@@ -218,6 +218,13 @@ pub(super) struct AppendClient {
     frozen: Option<IntentDigest>,
 }
 
+impl AppendClient {
+    /// The intent that the last operation has frozen.
+    pub(super) fn frozen(&self) -> Option<IntentDigest> {
+        self.frozen
+    }
+}
+
 impl Operation for AppendClient {
     async fn perform(&mut self) -> Result<(), String> {
         let request = Request::unrepeatable();

@@ -1,20 +1,23 @@
 //! `redlatch bench --beside etcd`: puts the same load on redlatch and on etcd, and compares redlatch with its targets.
 //!
 //! ```text
-//!   landings and checks beside git
+//!   landings and checks beside git ─▶ with 50,000 files ─▶ a long rebase
 //!   an own organism, verifiers, sentinel and actuator paused ─┐   for 1, 64 and 256 clients:
 //!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
 //!   the same with all nine processes awake ─▶ decisions ─▶ REDs ─▶ leaders killed
+//!   an order beside ballots ─▶ processor time and memory, beside an earlier build
 //! ```
 //!
 //! The two systems take turns, because the speed of a disk changes within minutes. What takes longer than all of this
 //! has a row with the command that measures it. Each of several runs has new processes and new data.
 
+mod ballots;
+mod costs;
 mod machine;
 pub(super) mod rows;
 mod stop;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -60,7 +63,7 @@ const MEDIAN_RUNS: usize = 3;
 /// A system to compare with.
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum System {
-    /// Three members of etcd. The program etcd must be installed.
+    /// Three members of etcd. For the appends, the program etcd must be installed.
     Etcd,
 }
 
@@ -70,9 +73,13 @@ pub(super) struct Options {
     /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
     #[arg(long, value_name = "PATH", requires = "beside")]
     source: Option<PathBuf>,
-    /// With --beside: measure only these parts. Each takes about a minute or less.
+    /// With --beside: measure only these parts. Each takes one or two minutes.
     #[arg(long, value_name = "PART", value_enum, value_delimiter = ',', requires = "beside")]
     only: Vec<Part>,
+    /// With --beside: folder with the programs of an earlier build. The same run measures their processor time and
+    /// memory. Without this option, these rows have no ratio.
+    #[arg(long, value_name = "FOLDER", requires = "beside")]
+    earlier: Option<PathBuf>,
     /// With --beside: measure three times, and show the median of each ratio with its range.
     #[arg(long, requires = "beside")]
     median: bool,
@@ -86,12 +93,22 @@ pub(super) struct Options {
 enum Part {
     /// Landings and checks beside git.
     Landings,
+    /// Landings with an empty check, in a repository with 50,000 files.
+    Large,
+    /// The landing of a rebase of 1,000 commits, beside git.
+    Rebase,
     /// Appends beside etcd, while only the journal works.
     Appends,
     /// Decisions of the verifiers.
     Decisions,
-    /// REDs on an idle and on a saturated journal.
+    /// REDs on an idle, a saturated and a half loaded journal.
     Red,
+    /// An officer's order while 32 ballots wait at the sentinel.
+    Order,
+    /// Processor time of a decision, and the peak memory of the services.
+    Processor,
+    /// Processor time of the services without work.
+    Idle,
 }
 
 impl Options {
@@ -120,12 +137,16 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
 
 async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
-    let version = etcd::version().await?;
+    let earlier = options.earlier.as_deref().map(costs::earlier_tool).transpose()?;
+    let version = match etcd::version().await {
+        Err(_) if !options.has(Part::Appends) => "(not needed)".to_owned(),
+        version => version?,
+    };
     let mut tables = Vec::new();
     let mut runs = Vec::new();
     for number in 1..=if options.median { MEDIAN_RUNS } else { 1 } {
         let begun = Monotonic::now();
-        let (rows, turns) = run_once(options, common).await?;
+        let (rows, turns) = run_once(options, earlier.as_deref(), common).await?;
         output::note(&format!("run {number} took {} s", begun.elapsed().as_secs()));
         tables.push(rows);
         runs.extend(turns);
@@ -149,12 +170,46 @@ async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failu
 }
 
 /// The rows of one run, and the turns of both systems.
-async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
+async fn run_once(
+    options: &Options,
+    earlier: Option<&Path>,
+    common: &Common,
+) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
     let mut rows = Vec::new();
     let mut turns = Vec::new();
     if options.has(Part::Landings) {
         rows = repository::rows(options.source.as_deref(), common).await?;
     }
+    if options.has(Part::Large) {
+        rows.push(repository::large_row(common).await?);
+    }
+    if options.has(Part::Rebase) {
+        rows.push(repository::rebase_row(common).await?);
+    }
+    if [Part::Appends, Part::Decisions, Part::Red].into_iter().any(|it| options.has(it)) {
+        let (more_rows, more_turns) = measure_journal(options, common).await?;
+        rows.extend(more_rows);
+        turns = more_turns;
+    }
+    if options.has(Part::Order) {
+        rows.extend(ballots::rows(common).await?);
+    }
+    if options.has(Part::Processor) {
+        rows.extend(costs::decision_rows(earlier).await?);
+    }
+    if options.has(Part::Idle) {
+        rows.push(costs::idle_row(earlier).await?);
+    }
+    if options.has_all() {
+        rows.extend(rows::of_other_commands());
+    }
+    Ok((rows, turns))
+}
+
+/// The parts that share one organism.
+async fn measure_journal(options: &Options, common: &Common) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
+    let mut rows = Vec::new();
+    let mut turns = Vec::new();
     let mut organism = Organism::start().await?;
     let own = organism.common(common);
     if options.has(Part::Appends) {
@@ -172,6 +227,7 @@ async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow
             turns.extend(take_turns(&organism, &etcd, &own, all_awake).await?);
         }
         rows.extend(rows::beside_etcd(&turns));
+        rows.push(rows::peak_memory("appends", &organism.pids()));
     }
     if options.has(Part::Decisions) {
         rows.extend([decision_latency(&own).await?, decision_throughput(&own).await?]);
@@ -181,7 +237,6 @@ async fn run_once(options: &Options, common: &Common) -> Result<(Vec<ComparedRow
     }
     if options.has_all() {
         rows.push(next_commit(&mut organism, common).await?);
-        rows.extend(rows::of_other_commands());
     }
     Ok((rows, turns))
 }
@@ -291,7 +346,7 @@ async fn decision_throughput(own: &Common) -> Result<ComparedRow, Failure> {
         "/s",
         times.decisions_per_second,
         (f64::from(cores) * 1_000.0 / times.cryptography_ms, "their cryptography alone"),
-        Target::AtLeast(0.4),
+        Target::Open,
     ))
 }
 

@@ -34,7 +34,8 @@ use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 
 use super::load::Operation;
-use super::organism::{Organism, STARTS_MAX, cpu_seconds, lost_port};
+use super::organism::{Organism, STARTS_MAX, lost_port};
+use super::usage;
 
 const PROGRAM: &str = "etcd";
 const MEMBERS: usize = 3;
@@ -231,8 +232,7 @@ impl Etcd {
 
     /// Processor time that the members have used since their start.
     pub(super) fn cpu_seconds(&self) -> f64 {
-        let members = self.members.iter();
-        members.map(|it| cpu_seconds(it.child.pid())).sum()
+        usage::cpu_seconds(&Vec::from_iter(self.members.iter().map(|it| it.child.pid())))
     }
 }
 

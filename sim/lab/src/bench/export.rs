@@ -14,7 +14,8 @@ use redlatch_client::Failure;
 use redlatch_client::answer::VerifiedJournal;
 
 use super::decide::candidate::{failure, redlatch, run};
-use super::organism::{Organism, resident_bytes};
+use super::organism::Organism;
+use super::usage::resident_bytes;
 
 /// Time between two readings of the memory.
 const READ_INTERVAL: Duration = Duration::from_millis(50);

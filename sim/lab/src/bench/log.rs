@@ -3,6 +3,34 @@
 use std::time::Duration;
 
 use chrono::DateTime;
+use redlatch_base::world::{self, Monotonic};
+
+/// How long [`Clock::new`] watches the wall clock.
+const CALIBRATION_TIME: Duration = Duration::from_millis(20);
+
+/// The clock of the logs, more exact than the whole milliseconds of [`world::now_unix_ms`].
+pub(super) struct Clock {
+    begun: Monotonic,
+    begun_since_1970: Duration,
+}
+
+impl Clock {
+    pub(super) fn new() -> Clock {
+        let begun = Monotonic::now();
+        let mut begun_since_1970 = Duration::ZERO;
+        // Each reading is rounded down. The highest estimate comes from the start of a millisecond.
+        while begun.elapsed() < CALIBRATION_TIME {
+            let now = Duration::from_millis(world::now_unix_ms());
+            begun_since_1970 = begun_since_1970.max(now.saturating_sub(begun.elapsed()));
+        }
+        Clock { begun, begun_since_1970 }
+    }
+
+    /// The time since 1970.
+    pub(super) fn now(&self) -> Duration {
+        self.begun_since_1970 + self.begun.elapsed()
+    }
+}
 
 /// A line of a log in the text format.
 pub(super) struct Record<'a>(&'a str);

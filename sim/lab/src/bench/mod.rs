@@ -26,6 +26,7 @@ mod recovery;
 mod red;
 mod repository;
 mod svg;
+mod usage;
 mod verify;
 
 use std::time::Duration;
@@ -50,7 +51,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Options of `redlatch bench`.
 #[derive(Args)]
 pub struct BenchArguments {
-    /// Compare redlatch with another system and with its own targets, in less than ten minutes. Both run in a temporary
+    /// Compare redlatch with another system and with its own targets, in about a quarter of an hour. Both run in a temporary
     /// folder of the current folder, so the current folder decides which disk is measured.
     #[arg(long, value_name = "SYSTEM", value_enum)]
     beside: Option<beside::System>,

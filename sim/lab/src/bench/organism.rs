@@ -22,14 +22,14 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpriority_process, setpriority_process};
 use tempfile::TempDir;
 
+use super::usage;
+
 /// Timeout for a process to become ready, and for the verifiers to create their key.
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pause between two checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a start is tried if another program takes one of the chosen ports.
 pub(super) const STARTS_MAX: usize = 3;
-/// Clock ticks per second in `/proc/PID/stat`. Linux reports this unit on every architecture that redlatch supports.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A development organism that this command has made and started. Dropping it stops and deletes everything.
 pub(super) struct Organism {
@@ -60,12 +60,7 @@ impl Organism {
     }
 
     async fn try_start(shape: &Shape) -> Result<Organism, Failure> {
-        let unusable = |error: std::io::Error| {
-            let text = format!("cannot create a temporary folder in the current folder: {error}");
-            Failure::new(ExitCode::Usage, text)
-        };
-        let current = Path::new(".").canonicalize().map_err(unusable)?;
-        let temporary = tempfile::Builder::new().prefix("redlatch-bench-").tempdir_in(current).map_err(unusable)?;
+        let temporary = temporary_folder()?;
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
         init::make(&folder, shape)?;
@@ -182,13 +177,17 @@ impl Organism {
     /// Processor time that the processes have used since their start, in user and system mode. Includes programs that
     /// they have run, such as git.
     pub(super) fn cpu_seconds(&self, names: &[&str]) -> f64 {
-        let processes = self.named(names);
-        processes.map(|it| cpu_seconds(it.child.pid())).sum()
+        usage::cpu_seconds(&Vec::from_iter(self.named(names).map(|it| it.child.pid())))
+    }
+
+    /// The ids of all processes.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.processes.all().iter().map(|it| it.child.pid()).collect()
     }
 
     /// Memory that a process has in RAM. 0 if it does not run.
     pub(super) fn resident_bytes(&self, name: &str) -> u64 {
-        self.processes.get(name).map_or(0, |it| resident_bytes(it.child.pid()))
+        self.processes.get(name).map_or(0, |it| usage::resident_bytes(it.child.pid()))
     }
 
     /// Disk space that the data folder of a process takes.
@@ -222,26 +221,14 @@ pub(super) fn lost_port(failure: &Failure) -> bool {
     failure.text.contains("already in use")
 }
 
-/// Processor time of a process and of the programs that it has run.
-pub(super) fn cpu_seconds(pid: u32) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    cpu_ticks(&stat) / TICKS_PER_SECOND
-}
-
-/// Adds up the fields utime, stime, cutime and cstime of `/proc/PID/stat` (proc_pid_stat(5)).
-fn cpu_ticks(stat: &str) -> f64 {
-    // The program's name may contain spaces and parentheses. The fields after it begin with the third one.
-    let (_, fields) = stat.rsplit_once(')').unwrap_or_default();
-    let times = fields.split_whitespace().skip(11).take(4);
-    times.filter_map(|it| it.parse::<f64>().ok()).sum()
-}
-
-/// Memory that a process has in RAM. 0 if it does not run.
-pub(super) fn resident_bytes(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|it| it.strip_prefix("VmRSS:"));
-    let kibibytes = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
-    kibibytes.unwrap_or(0) * 1024
+/// A private temporary folder in the current folder.
+pub(super) fn temporary_folder() -> Result<TempDir, Failure> {
+    let unusable = |error: std::io::Error| {
+        let text = format!("cannot create a temporary folder in the current folder: {error}");
+        Failure::new(ExitCode::Usage, text)
+    };
+    let current = Path::new(".").canonicalize().map_err(unusable)?;
+    tempfile::Builder::new().prefix("redlatch-bench-").tempdir_in(current).map_err(unusable)
 }
 
 /// Disk space below a path. Files that a process deletes meanwhile do not count.
@@ -273,19 +260,6 @@ fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn adds_up_processor_time_of_a_program_with_any_name() {
-        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 1 2 3 4 10 20 30 40 20 0 9 0 100";
-        assert_eq!(cpu_ticks(stat), 100.0);
-        assert_eq!(cpu_ticks(""), 0.0);
-    }
-
-    #[test]
-    fn measures_this_process() {
-        assert!(resident_bytes(std::process::id()) > 0);
-        assert_eq!(resident_bytes(0), 0);
-    }
 
     #[test]
     fn lowers_the_priority_of_another_process_only() {

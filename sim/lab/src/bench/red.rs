@@ -150,6 +150,13 @@ pub(super) struct RedClient {
 
 impl Operation for RedClient {
     async fn perform(&mut self) -> Result<(), String> {
+        self.raise().await.map(drop)
+    }
+}
+
+impl RedClient {
+    /// Signs and sends an order, and waits for its latch. Returns the number of its RED.
+    pub(super) async fn raise(&mut self) -> Result<OutboxEpoch, String> {
         if self.context.tries.fetch_add(1, Ordering::Relaxed) >= self.context.reds_max {
             // Without a pause, a closed loop would only count this error.
             world::sleep(EXHAUSTED_PAUSE).await;
@@ -167,7 +174,7 @@ impl Operation for RedClient {
             Err(_) => return Err("timeout".to_owned()),
         };
         match self.context.latches.wait(&raised, TIMEOUT).await {
-            Some(outcome) => outcome.map_err(str::to_owned),
+            Some(outcome) => outcome.map(|()| raised).map_err(str::to_owned),
             None => Err("not_latched".to_owned()),
         }
     }

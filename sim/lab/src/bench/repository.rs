@@ -19,7 +19,7 @@ use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 
-use super::beside::rows::{Target, row, table};
+use super::beside::rows::{Target, peak_memory, row, table};
 use super::{median, ms};
 use project::{Content, Project};
 
@@ -28,6 +28,13 @@ const FEW_FILES: u32 = 1_000;
 
 /// Measured landings or checks of one row. One more runs before them and fills the caches.
 const ROUNDS: u16 = 15;
+
+/// Files of the large repository, and commits of the long rebase.
+const MANY_FILES: u32 = 50_000;
+const REBASED_COMMITS: u32 = 1_000;
+
+/// Measured landings of these two rows, which take seconds each.
+const SLOW_ROUNDS: u16 = 3;
 
 /// Landings of one day. `gate watch` removes the evidence of earlier days.
 const LANDINGS_PER_DAY: u32 = 100;
@@ -38,7 +45,7 @@ pub(super) struct Repository {
     #[arg(long, value_name = "PATH")]
     source: Option<PathBuf>,
     /// Measure again on a generated repository with this many files. 0: do not.
-    #[arg(long, default_value_t = 50_000)]
+    #[arg(long, default_value_t = MANY_FILES)]
     files: u32,
     /// Measure again after this many landings. 0: do not.
     #[arg(long, default_value_t = 10_000)]
@@ -89,8 +96,28 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
 
 /// The rows that take less than a minute.
 pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
-    let (_, rows) = first_rows(&mut start(source, common).await?, ROUNDS).await?;
+    let mut project = start(source, common).await?;
+    let (_, mut rows) = first_rows(&mut project, ROUNDS).await?;
+    rows.push(peak_memory("landings", &project.pids()));
     Ok(rows)
+}
+
+/// A landing with the empty check, in a repository with many files.
+pub(super) async fn large_row(common: &Common) -> Result<ComparedRow, Failure> {
+    let mut project = Project::start(Content::SmallFiles(MANY_FILES), common).await?;
+    // The verifiers fetch the repository for this landing.
+    project.land_and_push().await?;
+    let times = Times::of(SLOW_ROUNDS, async || project.land_checked_and_check_out().await).await?;
+    let git = (times.git, "git push and git worktree add");
+    Ok(row("landing with an empty check, 50,000 files, p50", " ms", times.own, git, Target::AtMost(1.0)))
+}
+
+/// The landing of many commits on a branch that has moved.
+pub(super) async fn rebase_row(common: &Common) -> Result<ComparedRow, Failure> {
+    let mut project = start(None, common).await?;
+    project.land().await?;
+    let times = Times::of(SLOW_ROUNDS, async || project.land_rebased_and_rebase(REBASED_COMMITS).await).await?;
+    Ok(row("landing a rebase of 1,000 commits, p50", " ms", times.own, (times.git, "git rebase"), Target::AtMost(3.0)))
 }
 
 async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failure> {
@@ -109,7 +136,7 @@ async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<Co
             " ms",
             checked.own,
             (checked.git, "git push and git worktree add"),
-            Target::AtMost(3.0),
+            Target::AtMost(2.0),
         ),
         row("a runner's empty check, p50", " ms", check.own, (check.git, "git worktree add"), Target::AtMost(2.0)),
     ];

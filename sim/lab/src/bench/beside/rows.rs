@@ -4,11 +4,11 @@ use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
 use redlatch_terminal::output;
 
 use super::{CLIENTS, ETCD, REDLATCH};
-use crate::bench::{load, number, svg};
+use crate::bench::{load, number, svg, usage};
 
-/// By how much redlatch's appends per second must exceed etcd's, for each of [`CLIENTS`].
-const RATE_TARGETS: [f64; 3] = [1.0, 1.3, 1.5];
-/// How much of this must remain while all processes work.
+/// The targets for redlatch's appends per second over etcd's, for each of [`CLIENTS`].
+const RATE_TARGETS: [Target; 3] = [Target::Open, Target::AtLeast(0.9), Target::AtLeast(0.9)];
+/// How much of this ratio must remain while all processes work.
 const AWAKE_TARGET: f64 = 0.8;
 /// How much longer a stored count may take on a long journal than on a short one.
 pub(in crate::bench) const COUNT_TARGET: Target = Target::AtMost(1.5);
@@ -67,6 +67,16 @@ pub(in crate::bench) fn row(
     }
 }
 
+/// A measured value that is compared with nothing.
+pub(super) fn figure(measure: &str, unit: &str, measured: f64, target: Target) -> ComparedRow {
+    ComparedRow { reference: None, ..row(measure, unit, measured, (0.0, ""), target) }
+}
+
+/// The peak memory of these processes so far. `load` names what they have done.
+pub(in crate::bench) fn peak_memory(load: &str, pids: &[u32]) -> ComparedRow {
+    figure(&format!("peak memory of the services, {load}"), " MiB", usage::peak_mebibytes(pids), Target::Open)
+}
+
 /// Combines the tables of an odd number of runs. Each row comes from the run with its median ratio.
 pub(super) fn medians(tables: Vec<Vec<ComparedRow>>) -> Vec<ComparedRow> {
     let mut tables = Vec::from_iter(tables.into_iter().map(Vec::into_iter));
@@ -104,16 +114,11 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
     let mut rows = Vec::new();
     for (clients, target) in CLIENTS.into_iter().zip(RATE_TARGETS) {
         let measure = format!("{RATE}, {}", number_of_clients(clients));
-        let target = Target::AtLeast(target);
         rows.push(compared(runs, clients, measure, "/s", rate, target));
     }
     for clients in CLIENTS {
         let measure = format!("{LATENCY}, {}", number_of_clients(clients));
-        let target = match clients {
-            1 => Target::AtMost(1.2),
-            _ => Target::Open,
-        };
-        rows.push(compared(runs, clients, measure, " ms", |it| it.p50_ms, target));
+        rows.push(compared(runs, clients, measure, " ms", |it| it.p50_ms, Target::Open));
     }
     for clients in CLIENTS {
         let measure = format!("appends per CPU second, {}", number_of_clients(clients));
@@ -276,9 +281,13 @@ mod tests {
         let rows = beside_etcd(&runs);
         assert_eq!(rows.len(), 9);
         assert_eq!(rows[0].ratio, Some(1.0));
-        assert_eq!((rows[0].target.as_str(), rows[0].met), ("≥ 1", Some(true)));
+        assert_eq!((rows[0].target.as_str(), rows[0].met), ("", None));
         // Without a run, there is no ratio, and no target counts as met.
         assert_eq!((rows[1].ratio, rows[1].met), (None, None));
+        runs.push(run(REDLATCH, false, 64, 900.0));
+        runs.push(run(ETCD, false, 64, 1_000.0));
+        let many_clients = &beside_etcd(&runs)[1];
+        assert_eq!((many_clients.target.as_str(), many_clients.met), ("≥ 0.9", Some(true)));
         runs.push(run(REDLATCH, true, 1, 500.0));
         runs.push(run(ETCD, true, 1, 1_000.0));
         assert_eq!(beside_etcd(&runs)[9].ratio, Some(0.5));

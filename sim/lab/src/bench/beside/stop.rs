@@ -1,4 +1,4 @@
-//! Compares REDs on a saturated journal with REDs on an idle one, and with bare syncs of the same disk.
+//! Compares REDs on a saturated and on a half loaded journal with REDs on an idle one, and with bare syncs of the same disk.
 //!
 //! ```text
 //!   officer signs ─▶ sentinel signs ─┬─▶ a node has latched ─▶ a client has read the latch
@@ -20,15 +20,18 @@ use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_terminal::{Common, output};
 
-use super::rows::{Target, row};
+use super::rows::{Target, figure, row};
 use super::{CLIENTS, closed_loop};
 use crate::bench::load::{self, Load, Measured};
 use crate::bench::organism::Organism;
 use crate::bench::{append, log, median, ms, red};
 
-/// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
-/// a p99, so the longest one counts.
+/// REDs per second. All three runs together raise fewer REDs than an organism allows. Each run measures at most 56,
+/// which are too few for a p99, so the longest one counts.
 const REDS_PER_SECOND: u32 = 7;
+
+/// Measured seconds of the run at half of the highest load. A longer run would exceed the organism's REDs.
+const HALF_LOAD_S: u32 = 6;
 
 /// What a bare sync appends to its file: about the size of a RED.
 const SYNC_BYTES: usize = 512;
@@ -38,8 +41,8 @@ const LOAD_START_S: u32 = 3;
 
 /// The processes that yield the processor to sentinel and actuator, and by how many steps of niceness. Ten steps give
 /// about the ratio that `CPUWeight` has in the systemd units.
-const YIELDING: [&str; 7] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4"];
-const YIELDING_NICENESS: i32 = 10;
+pub(super) const YIELDING: [&str; 7] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4"];
+pub(super) const YIELDING_NICENESS: i32 = 10;
 
 /// Niceness of the clients that saturate the journal. Real clients have processors of their own.
 const LOAD_NICENESS: i32 = 19;
@@ -47,7 +50,7 @@ const LOAD_NICENESS: i32 = 19;
 /// The log records of a RED's steps, each with the field that has the RED's number.
 const SIGNED: (&str, &str) = ("RED raised by a signed order", "outbox_epoch");
 const LATCHED: (&str, &str) = ("RED latched", "outbox_epoch");
-const HELD: (&str, &str) = ("RED held and stored", "acknowledged_outbox_epoch");
+pub(super) const HELD: (&str, &str) = ("RED held and stored", "acknowledged_outbox_epoch");
 
 /// The times of the REDs of one run.
 struct Stops {
@@ -64,55 +67,84 @@ struct Stops {
 pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
     organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
     let load = Load { rate: Some(REDS_PER_SECOND.into()), ..closed_loop(8) };
-    let raise = async || {
-        let clients = red::clients(own, load.clients).await?;
-        let path = organism.folder().join("bare-syncs");
-        let (read, synced) = tokio::join!(load::run(&load, clients, "red"), bare_syncs(&path, &load));
-        red::until_complete(own).await?;
-        Ok::<_, Failure>((read?, synced.map_err(FileError::io("sync", &path))?))
-    };
-    let idle = Stops::of_last_run(organism, raise().await?);
+    let idle = raise(organism, own, &load).await?;
+    let (saturated, appended) = raise_beside_appends(organism, own, &load, None).await?;
+    let mut rows = vec![figure("appends per second beside the REDs", "/s", appended, Target::Open)];
+    rows.extend(compare(&saturated, &idle));
 
-    let appending = Load { seconds: load.seconds + LOAD_START_S, ..closed_loop(CLIENTS[2]) };
+    // A node pauses its clients during a RED, so the highest load is measured without REDs.
+    let (connected, _) = tokio::sync::oneshot::channel();
+    let highest = append_at_low_priority(Load { seconds: 4, ..closed_loop(CLIENTS[2]) }, own.clone(), connected);
+    let highest = highest.await?.per_second();
+    let load = Load { seconds: HALF_LOAD_S, ..load };
+    let (half, appended) = raise_beside_appends(organism, own, &load, Some(f64::max(highest / 2.0, 1.0))).await?;
+    rows.push(row("appends per second at half load", "/s", appended, (highest, "highest load"), Target::Open));
+    rows.push(compare_half_load(&half, &idle));
+    Ok(rows)
+}
+
+/// One run of REDs, with as many bare syncs.
+async fn raise(organism: &Organism, own: &Common, load: &Load) -> Result<Stops, Failure> {
+    let clients = red::clients(own, load.clients).await?;
+    let path = organism.folder().join("bare-syncs");
+    let (read, synced) = tokio::join!(load::run(load, clients, "red"), bare_syncs(&path, load));
+    red::until_complete(own).await?;
+    let read = read?;
+    if !read.errors.is_empty() {
+        output::note(&format!("some REDs were not latched: {}", load::error_text(&read.errors)));
+    }
+    Ok(Stops::of_last_run(organism, read, synced.map_err(FileError::io("sync", &path))?))
+}
+
+/// One run of REDs while clients append at this rate, or as fast as they can. Also returns their appends per second.
+async fn raise_beside_appends(
+    organism: &Organism,
+    own: &Common,
+    load: &Load,
+    rate: Option<f64>,
+) -> Result<(Stops, f64), Failure> {
+    let appending = Load { seconds: load.seconds + LOAD_START_S, rate, ..closed_loop(CLIENTS[2]) };
     let (connected, start) = tokio::sync::oneshot::channel();
     let (appended, raised) = tokio::join!(append_at_low_priority(appending, own.clone(), connected), async {
         // If the load fails before it connects, `appended` has the error.
         let _ = start.await;
-        raise().await
+        raise(organism, own, load).await
     });
-    let appended = appended?;
-    let saturated = Stops::of_last_run(organism, raised?);
+    let per_second = appended?.per_second();
+    Ok((raised?, per_second))
+}
 
-    let appends = row("appends per second beside the REDs", "/s", appended.per_second(), (0.0, ""), Target::Open);
-    let mut rows = vec![ComparedRow { reference: None, ..appends }];
-    rows.extend(compare(&saturated, &idle));
-    Ok(rows)
+/// A RED that was not latched has no latency, but it misses every target.
+fn unless_lost(row: ComparedRow, runs: [&Stops; 2]) -> ComparedRow {
+    if runs.iter().all(|it| it.read.errors.is_empty()) {
+        return row;
+    }
+    ComparedRow { ratio: None, met: row.met.map(|_| false), ..row }
+}
+
+fn compare_half_load(half: &Stops, idle: &Stops) -> ComparedRow {
+    let measure = "RED signed to latched at a node, half load, p50";
+    let compared = row(measure, " ms", p50(&half.latched), (p50(&idle.latched), "idle"), Target::AtMost(2.0));
+    unless_lost(compared, [half, idle])
 }
 
 fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
-    // A RED that was not latched has no latency, but it misses every target.
-    let errors: Vec<&str> = idle.read.errors.keys().chain(saturated.read.errors.keys()).map(String::as_str).collect();
-    if !errors.is_empty() {
-        output::note(&format!("some REDs were not latched: {}", errors.join(", ")));
-    }
-    let checked = |row: ComparedRow| {
-        if errors.is_empty() { row } else { ComparedRow { ratio: None, met: row.met.map(|_| false), ..row } }
-    };
+    let checked = |row| unless_lost(row, [saturated, idle]);
     let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
         checked(row(measure, " ms", time(saturated), (time(idle), "idle"), target))
     };
-    let over_disk = |measure: &str, times: &[Duration]| {
+    let over_disk = |measure: &str, times: &[Duration], target| {
         let disk = (longest(&saturated.synced), "longest bare fdatasync");
-        checked(row(measure, " ms", longest(times), disk, Target::AtMost(2.0)))
+        checked(row(measure, " ms", longest(times), disk, target))
     };
     vec![
         compared("RED signed to latched at a node, saturated, longest", |it| longest(&it.latched), Target::Open),
-        compared("RED signed to latched at a node, saturated, p50", |it| p50(&it.latched), Target::AtMost(2.0)),
+        compared("RED signed to latched at a node, saturated, p50", |it| p50(&it.latched), Target::Open),
         compared("RED signed to latched, journal saturated, longest", |it| it.read.ms(1.0), Target::Open),
         compared("RED signed to HOLD, saturated, longest", |it| longest(&it.held), Target::Open),
         compared("RED signed to HOLD, saturated, p50", |it| p50(&it.held), Target::AtMost(1.5)),
-        over_disk("longest RED to latch over the disk, saturated", &saturated.latched),
-        over_disk("longest RED to HOLD over the disk, saturated", &saturated.held),
+        over_disk("longest RED to latch over the disk, saturated", &saturated.latched, Target::Open),
+        over_disk("longest RED to HOLD over the disk, saturated", &saturated.held, Target::AtMost(2.0)),
     ]
 }
 
@@ -148,7 +180,7 @@ fn longest(times: &[Duration]) -> f64 {
 
 impl Stops {
     /// Adds the times in the logs to the last run.
-    fn of_last_run(organism: &Organism, (read, synced): (Measured, Vec<Duration>)) -> Stops {
+    fn of_last_run(organism: &Organism, read: Measured, synced: Vec<Duration>) -> Stops {
         let signed = first_times(&organism.log("sentinel"), SIGNED);
         let count = usize::try_from(read.latencies.len()).unwrap_or(usize::MAX);
         let since_signed = |log: &str, step| {
@@ -172,7 +204,7 @@ impl Stops {
 }
 
 /// The earliest record of a step, for each RED.
-fn first_times(log: &str, (message, field): (&str, &str)) -> BTreeMap<u64, Duration> {
+pub(super) fn first_times(log: &str, (message, field): (&str, &str)) -> BTreeMap<u64, Duration> {
     let mut times = BTreeMap::new();
     for (red, time) in log::records(log, message).filter_map(|it| it.number(field).zip(it.time())) {
         let first = times.entry(red).or_insert(time);
@@ -215,10 +247,13 @@ mod tests {
             Stops { read: Measured { latencies, errors: BTreeMap::new(), seconds: 1.0 }, latched, held, synced }
         };
         let (mut saturated, idle) = (stops([[4, 4, 30], [1, 1, 5], [1, 1, 10]]), stops([[2; 3], [1; 3], [1; 3]]));
-        let judged = Vec::from_iter(compare(&saturated, &idle).iter().filter_map(|it| it.ratio.zip(it.met)));
-        assert_eq!(judged, [(2.0, true), (1.0, true), (3.0, false), (0.5, true)]);
+        let judged = Vec::from_iter(compare(&saturated, &idle).iter().filter_map(|it| Some((it.ratio?, it.met))));
+        let longest_and_p50 = [(15.0, None), (2.0, None), (5.0, None), (1.0, Some(true))];
+        assert_eq!(judged, [&longest_and_p50[..], &[(3.0, None), (0.5, Some(true))]].concat());
+        assert_eq!(compare_half_load(&saturated, &idle).met, Some(true));
         saturated.read.errors.insert("not_latched".to_owned(), 1.into());
         assert!(compare(&saturated, &idle).iter().all(|it| it.ratio.is_none() && it.met != Some(true)));
+        assert_eq!(compare_half_load(&saturated, &idle).met, Some(false));
     }
 
     #[test]

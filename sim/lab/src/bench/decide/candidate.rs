@@ -151,7 +151,7 @@ pub(in crate::bench) fn development_folder(common: &Common, client: &Client) -> 
 }
 
 /// Creates a repository with two commits, which no other repository has.
-fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
+pub(in crate::bench) fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
     let git = Git::in_folder(source);
     git.run(&["init", "-q", "--template=", "-b", "main", "."])?;
     Ok((commit_file(source)?, commit_file(source)?))
@@ -183,16 +183,26 @@ pub(in crate::bench) fn commit_named_file(source: &Path, name: &str) -> Result<O
     Ok(git.named_commit("HEAD")?.0)
 }
 
-/// A call of this executable on the organism in `folder`.
+/// The `redlatch` to measure. Like the services, it is beside this executable. So a copy of this executable under
+/// another name measures the programs of its folder.
+///
+/// # Errors
+/// [`Failure`] if the path of this executable is unknown.
+pub(in crate::bench) fn tool() -> Result<PathBuf, Failure> {
+    let own = std::env::current_exe().map_err(|error| {
+        let text = format!("cannot find this executable: {error}");
+        Failure::new(ExitCode::Error, text)
+    })?;
+    let beside = own.with_file_name("redlatch");
+    Ok(if beside.is_file() { beside } else { own })
+}
+
+/// A call of [`tool`] on the organism in `folder`.
 ///
 /// # Errors
 /// [`Failure`] if the path of this executable is unknown.
 pub(in crate::bench) fn redlatch(folder: &Path, arguments: &[&str]) -> Result<Command, Failure> {
-    let program = std::env::current_exe().map_err(|error| {
-        let text = format!("cannot find this executable: {error}");
-        Failure::new(ExitCode::Error, text)
-    })?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(tool()?);
     command.arg("--dir").arg(folder).args(arguments);
     command.stdin(Stdio::null()).kill_on_drop(true);
     Ok(command)

@@ -7,6 +7,7 @@ use redlatch_admin::found::init::Shape;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
+use redlatch_client::client::random;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
@@ -38,13 +39,18 @@ const SINGLE_LOGS_MAX: usize = 9;
 /// Files in each folder of a generated repository.
 const FILES_PER_FOLDER: u32 = 100;
 
+/// The branch of the clone that has the commits of a long rebase.
+const LONG_BRANCH: &str = "long";
+
 /// What the repositories begin with.
 #[derive(Clone, Copy)]
 pub(in crate::bench) enum Content<'a> {
     /// The history of the current commit of this repository.
     Copy(&'a Path),
-    /// One commit with this many files.
+    /// One commit with this many files of 8 kB.
     Generated(u32),
+    /// One commit with this many files of 1 kB.
+    SmallFiles(u32),
 }
 
 pub(super) struct Project {
@@ -105,6 +111,28 @@ impl Project {
     /// The times of the runner for a new commit, and of a work tree for the same commit.
     pub(super) async fn check_and_check_out(&mut self) -> Result<(Duration, Duration), Failure> {
         self.land_checked().await.map(|[_, check, work_tree]| (check, work_tree))
+    }
+
+    /// The times of `land --rebase` with the empty check, and of `git rebase`, for the same new commits.
+    pub(super) async fn land_rebased_and_rebase(&mut self, commits: u32) -> Result<(Duration, Duration), Failure> {
+        let git = Git::in_folder(&self.clone);
+        git.run_with_input(&["fast-import", "--quiet", "--force"], long_branch(commits).as_bytes())?;
+        // Another landing moves the branch first.
+        commit_file(&self.clone)?;
+        self.time_landing(&["--ref", CHECKED_BRANCH]).await?;
+        git.run(&["switch", "-q", LONG_BRANCH])?;
+        let landing = self.time_landing(&["--rebase", "--ref", CHECKED_BRANCH]).await?;
+        let settings = ["user.name=bench", "user.email=bench@localhost", "maintenance.auto=false"];
+        let settings = settings.map(|it| ["-c", it]).concat();
+        let rebase = self.time_git(&[&settings[..], &["rebase", "-q", "main"]].concat()).await?;
+        git.run(&["fetch", "-q", "origin", CHECKED_BRANCH])?;
+        git.run(&["switch", "-q", "-C", "main", "FETCH_HEAD"])?;
+        Ok((landing, rebase))
+    }
+
+    /// The ids of all services.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.organism.pids().into_iter().chain(self.service.id()).collect()
     }
 
     /// Lands a new commit with the empty check. Returns the times of `redlatch land`, the runner and a work tree.
@@ -211,12 +239,14 @@ pub(in crate::bench) async fn create_gated(folder: &Path, content: Content<'_>) 
     file::create_private_folder(&gated)?;
     let git = Git::in_folder(&gated);
     git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
+    let import = |input: String| git.run_with_input(&["fast-import", "--quiet"], input.as_bytes());
     match content {
         Content::Copy(source) => {
             let source = std::path::absolute(source).map_err(failed)?;
             git.run(&["fetch", "-q", "--no-tags", &source.to_string_lossy(), "HEAD:main"])?
         }
-        Content::Generated(files) => git.run_with_input(&["fast-import", "--quiet"], generated(files).as_bytes())?,
+        Content::Generated(files) => import(generated(files, 256))?,
+        Content::SmallFiles(files) => import(generated(files, 32))?,
     };
     let mut install = redlatch(folder, &["gate", "install", "--repo"])?;
     install.arg(gated);
@@ -230,15 +260,27 @@ pub(in crate::bench) fn clone_gated(folder: &Path, arguments: &[&str]) -> Result
     Ok(())
 }
 
-/// The input of `git fast-import` for one commit with this many files of some 8 kB.
-fn generated(files: u32) -> String {
+/// The input of `git fast-import` for one commit with this many files. Each line has 32 bytes.
+fn generated(files: u32, lines: usize) -> String {
     let file = |number: u32| {
         let folder = number / FILES_PER_FOLDER;
-        let text = format!("a line of file {number:016}\n").repeat(256);
+        let text = format!("a line of file {number:016}\n").repeat(lines);
         format!("M 644 inline source/{folder}/{number}\ndata {}\n{text}", text.len())
     };
     let head = "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
     std::iter::once(head).chain((0..files).map(file)).collect()
+}
+
+/// The input of `git fast-import` for new commits on top of main. Each changes one file of a folder.
+fn long_branch(commits: u32) -> String {
+    let commit = |number: u32| {
+        let head = format!("commit refs/heads/{LONG_BRANCH}\ncommitter bench <bench@localhost> 0 +0000\n");
+        let parent = if number == 0 { "from refs/heads/main\n" } else { "" };
+        let file = number % FILES_PER_FOLDER;
+        let text = format!("{}\n", random());
+        format!("{head}data 7\nChange\n{parent}M 644 inline rebased/{file}\ndata {}\n{text}", text.len())
+    };
+    (0..commits).map(commit).collect()
 }
 
 fn empty_check() -> Result<CheckV1, Failure> {
@@ -260,4 +302,20 @@ fn name(text: &str) -> Result<Name, Failure> {
 
 pub(in crate::bench) fn failed(why: impl std::fmt::Display) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot measure the repository: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_long_branch_starts_at_main() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::in_folder(folder.path());
+        git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."]).expect("a repository");
+        for input in [generated(2, 1), long_branch(5), long_branch(3)] {
+            git.run_with_input(&["fast-import", "--quiet", "--force"], input.as_bytes()).expect("valid input");
+        }
+        assert_eq!(git.line(&["rev-list", "--count", LONG_BRANCH]).expect("a branch"), "4");
+    }
 }

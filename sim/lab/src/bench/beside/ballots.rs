@@ -1,0 +1,182 @@
+//! Compares an officer's order beside waiting ballots with an order to an idle sentinel.
+//!
+//! ```text
+//!   freeze new intents ─▶ ask for all their verdicts at once ─▶ first verdict ─▶ order ─▶ the actuator has stored HOLD
+//!                                                                              └─────────── measured ──────────────┘
+//! ```
+//!
+//! A coordinator spreads its ballots over time, so few of them would wait at the sentinel. Therefore the benchmark asks
+//! for the verdicts itself, as a node of its own organism. The sentinel withholds them, because its rules do not list
+//! `refs/bench/`. It stores each verdict with a sync, as it stores a GREEN.
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryStreamExt};
+use redlatch_base::client_type;
+use redlatch_base::config::{self, Sources};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::transport::{Credentials, Dialer, Tls};
+use redlatch_client::answer::ComparedRow;
+use redlatch_client::{Client, Failure};
+use redlatch_journal::IndexKey;
+use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_proto::v1::sentinel_client::SentinelClient;
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use redlatch_types::policy::RequiredSigners;
+
+use super::rows::{Target, row};
+use super::stop::{HELD, YIELDING, YIELDING_NICENESS, first_times};
+use super::until_witnessed;
+use crate::bench::append::{self, AppendClient};
+use crate::bench::load::Operation;
+use crate::bench::log::{self, Clock};
+use crate::bench::organism::Organism;
+use crate::bench::red::{self, RedClient};
+use crate::bench::{median, ms};
+
+/// How many ballots must wait at the sentinel when the order begins. Other orders do not count.
+const BALLOTS: u16 = 32;
+/// Most calls at once. The sentinel accepts no more on one connection.
+const CALLS_MAX: u16 = 64;
+/// Measured orders of each kind.
+const ROUNDS: usize = 15;
+/// Most orders beside ballots. With the idle ones, they stay below the REDs that one run may raise.
+const TRIES_MAX: usize = 60;
+/// The sentinel's log record of a stored verdict.
+const JUDGED: &str = " judged ";
+
+type Sentinel = client_type!(SentinelClient);
+
+/// The parties that send orders and ballots.
+struct Callers<'a> {
+    organism: &'a Organism,
+    own: Common,
+    officer: RedClient,
+    node: Sentinel,
+    clock: Clock,
+}
+
+pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    let organism = Organism::start().await?;
+    organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
+    let own = organism.common(common);
+    let mut callers = Callers {
+        officer: red::clients(&own, 1).await?.pop().ok_or_else(|| failed("no officer"))?,
+        node: as_node(organism.folder(), &own.client("operator")?)?,
+        clock: Clock::new(),
+        organism: &organism,
+        own,
+    };
+    // The first order only opens the connections.
+    callers.order_beside(1).await?;
+    let mut idle = Vec::new();
+    let mut busy = Vec::new();
+    // The sentinel answers at least one call before the order.
+    let mut calls = BALLOTS + 1;
+    for _ in 0..TRIES_MAX {
+        let (time, waiting) = callers.order_beside(calls).await?;
+        if waiting < BALLOTS {
+            calls = CALLS_MAX.min(calls + BALLOTS - waiting);
+            continue;
+        }
+        busy.push(time);
+        idle.push(callers.order_when_idle().await?);
+        if busy.len() == ROUNDS {
+            note(&format!("the last order followed {calls} calls, of which {waiting} still waited"));
+            let measure = format!("officer's order to HOLD beside {BALLOTS} ballots, p50");
+            return Ok(vec![row(measure, " ms", ms(median(busy)), (ms(median(idle)), "idle"), Target::AtMost(2.0))]);
+        }
+    }
+    let text = format!("{BALLOTS} ballots waited at only {} of {TRIES_MAX} orders", busy.len());
+    Err(failed(text).hint("run the benchmark on a quiet machine, in a folder on a real disk"))
+}
+
+impl Callers<'_> {
+    async fn order_when_idle(&mut self) -> Result<Duration, Failure> {
+        until_witnessed(&self.own).await?;
+        let sent = self.clock.now();
+        let red = self.officer.raise().await.map_err(failed)?;
+        self.time_to_hold(red.0, sent).await
+    }
+
+    /// Sends an order after the first of `calls` verdicts. Returns its time, and how many ballots still waited.
+    async fn order_beside(&mut self, calls: u16) -> Result<(Duration, u16), Failure> {
+        let mut agents = append::clients(&self.own, calls).await?;
+        let receipts = freeze_receipts(&self.own.client("operator")?, &mut agents).await?;
+        until_witnessed(&self.own).await?;
+        let ask = |freeze_receipt| {
+            let mut node = self.node.clone();
+            async move { node.evaluate(v1::EvaluateRequest { freeze_receipt }).await.map(drop).map_err(failed) }
+        };
+        let mut verdicts: FuturesUnordered<_> = receipts.into_iter().map(ask).collect();
+        verdicts.next().await.transpose()?;
+        let sent = self.clock.now();
+        let (red, answered) = tokio::join!(self.officer.raise(), verdicts.try_collect::<()>());
+        answered?;
+        let time = self.time_to_hold(red.map_err(failed)?.0, sent).await?;
+        for agent in &mut agents {
+            agent.finish().await;
+        }
+        Ok((time, judged_after(&self.organism.log("sentinel"), sent)))
+    }
+
+    async fn time_to_hold(&self, red: u64, sent: Duration) -> Result<Duration, Failure> {
+        red::until_complete(&self.own).await?;
+        let held = first_times(&self.organism.log("actuator"), HELD);
+        let (_, held_at) = held.range(red..).next().ok_or_else(|| failed("the actuator's log shows no HOLD"))?;
+        Ok(held_at.saturating_sub(sent))
+    }
+}
+
+/// Lets each agent freeze an intent. The intents must be new, because a repeated verdict needs no sync.
+async fn freeze_receipts(client: &Client, agents: &mut [AppendClient]) -> Result<Vec<String>, Failure> {
+    let freeze = async |agent: &mut AppendClient| {
+        agent.perform().await.map_err(failed)?;
+        let intent = agent.frozen().ok_or_else(|| failed("the journal has frozen no intent"))?;
+        let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
+        Ok(client.nodes.receipt_for(at, RequiredSigners::Nodes, client.deadline()).await?)
+    };
+    futures::future::try_join_all(agents.iter_mut().map(freeze)).await
+}
+
+/// A client of the sentinel with the certificate of a node. Only nodes may ask for verdicts.
+fn as_node(organism: &Path, client: &Client) -> Result<Sentinel, Failure> {
+    let folder = organism.join("nodes/n1");
+    let node: serde_json::Value = config::load(&Sources::none().file(folder.join("node.toml")))?;
+    let tls: Tls = serde_json::from_value(node["tls"].clone()).map_err(failed)?;
+    let tls = Tls {
+        certificate: folder.join(&tls.certificate),
+        key: folder.join(&tls.key),
+        authority: folder.join(&tls.authority),
+        ..tls
+    };
+    let link = Dialer::new(Credentials::load(&tls)?).channel(&client.config().sentinel, client.sentinel()?.peer())?;
+    Ok(SentinelClient::with_interceptor(link.channel(), link.interceptor()))
+}
+
+/// How many verdicts the sentinel has stored after this time.
+fn judged_after(log: &str, time: Duration) -> u16 {
+    let later = log::records(log, JUDGED).filter(|it| it.time().is_some_and(|at| at > time));
+    u16::try_from(later.count()).unwrap_or(u16::MAX)
+}
+
+fn failed(why: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Error, format!("cannot measure an order beside ballots: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_only_the_ballots_that_waited_at_the_order() {
+        let log = "1970-01-01T00:00:01Z  INFO a: judged intent_id=1\n\
+            1970-01-01T00:00:03Z  WARN a: RED raised by a signed order outbox_epoch=1\n\
+            1970-01-01T00:00:04Z  INFO a: judged intent_id=2\n";
+        assert_eq!(judged_after(log, Duration::from_secs(2)), 1);
+    }
+}

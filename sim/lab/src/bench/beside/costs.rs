@@ -1,0 +1,172 @@
+//! Compares the processor time and the memory of the services with those of an earlier build.
+//!
+//! Each build runs its own `redlatch dev`, because an earlier build cannot serve an organism of a later feature level.
+//! The figures cover the services and the programs that they start, but not `redlatch dev` and the clients.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_admin::dev::{self, Child};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file;
+use redlatch_base::waiting::waiting_for;
+use redlatch_base::world::{self, Monotonic};
+use redlatch_client::Failure;
+use redlatch_client::answer::ComparedRow;
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::rows::{Target, figure, row};
+use super::{DECIDING_CLIENTS, POLL_INTERVAL, until_witnessed};
+use crate::bench::decide::candidate::{commits, tool};
+use crate::bench::load::{self, Load};
+use crate::bench::organism::{READY_TIMEOUT, temporary_folder};
+use crate::bench::{decide, usage};
+
+/// The load under which decisions are measured. It has no warm-up, so all of its decisions count.
+const DECIDING: Load = Load { clients: DECIDING_CLIENTS, rate: None, seconds: 15, warmup: 0 };
+/// How long the services may finish the work of their start, and how long they are then watched.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+const IDLE_TIME: Duration = Duration::from_secs(30);
+
+/// The `redlatch` in a folder with the programs of an earlier build.
+pub(super) fn earlier_tool(folder: &Path) -> Result<PathBuf, Failure> {
+    folder.join("redlatch").canonicalize().map_err(|error| {
+        Failure::new(ExitCode::Usage, format!("cannot find redlatch in {}: {error}", folder.display()))
+            .hint("give --earlier the folder with all programs of the earlier build")
+    })
+}
+
+/// The processor time of a decision, and the peak memory meanwhile.
+pub(super) async fn decision_rows(earlier: Option<&Path>) -> Result<[ComparedRow; 2], Failure> {
+    let (time, memory) = decisions(&tool()?).await?;
+    let (earlier_time, earlier_memory) = match earlier {
+        Some(earlier) => Some(decisions(earlier).await?).unzip(),
+        None => (None, None),
+    };
+    Ok([
+        over_earlier("processor time of a decision", " ms", time, earlier_time, 0.85),
+        over_earlier("peak memory of the services, decisions", " MiB", memory, earlier_memory, 1.1),
+    ])
+}
+
+/// The processor time of an organism without work, with a runner and a gate's service.
+pub(super) async fn idle_row(earlier: Option<&Path>) -> Result<ComparedRow, Failure> {
+    let percent = idle_percent(&tool()?).await?;
+    let earlier_percent = match earlier {
+        Some(earlier) => Some(idle_percent(earlier).await?),
+        None => None,
+    };
+    Ok(over_earlier("idle processor time of all services", " % of a core", percent, earlier_percent, 0.33))
+}
+
+fn over_earlier(measure: &str, unit: &str, own: f64, earlier: Option<f64>, bound: f64) -> ComparedRow {
+    match earlier {
+        Some(earlier) => row(measure, unit, own, (earlier, "earlier build"), Target::AtMost(bound)),
+        None => figure(measure, unit, own, Target::AtMost(bound)),
+    }
+}
+
+/// Returns the milliseconds of processor time for each decision, and the peak memory in MiB.
+async fn decisions(tool: &Path) -> Result<(f64, f64), Failure> {
+    let services = Services::start(tool, temporary_folder()?, &[]).await?;
+    let own = Common::of_folder(&services.folder);
+    let clients = decide::clients(&own, DECIDING.clients).await?;
+    until_witnessed(&own).await?;
+    let before = services.cpu_seconds();
+    let measured = load::run(&DECIDING, clients, "decide").await?;
+    until_witnessed(&own).await?;
+    let seconds = services.cpu_seconds() - before;
+    if measured.latencies.is_empty() || !measured.errors.is_empty() {
+        let text = format!("not all intents were decided. Errors: {}", load::error_text(&measured.errors));
+        return Err(Failure::new(ExitCode::Unavailable, text).hint("run the benchmark again on a quiet machine"));
+    }
+    let count = measured.per_second() * measured.seconds;
+    Ok((seconds * 1_000.0 / count, usage::peak_mebibytes(&services.processes())))
+}
+
+async fn idle_percent(tool: &Path) -> Result<f64, Failure> {
+    let temporary = temporary_folder()?;
+    let source = temporary.path().join("source");
+    file::create_private_folder(&source)?;
+    commits(&source)?;
+    let options = ["--repo".as_ref(), source.as_os_str(), "--check".as_ref(), "echo ok".as_ref()];
+    let services = Services::start(tool, temporary, &options).await?;
+    world::sleep(SETTLE_TIME).await;
+    let before = services.cpu_seconds();
+    let begun = Monotonic::now();
+    world::sleep(IDLE_TIME).await;
+    Ok((services.cpu_seconds() - before) * 100.0 / begun.elapsed().as_secs_f64())
+}
+
+/// A running `redlatch dev`. Dropping it stops and deletes its organism.
+struct Services {
+    dev: Child,
+    folder: PathBuf,
+    _temporary: TempDir,
+}
+
+impl Services {
+    async fn start(tool: &Path, temporary: TempDir, options: &[&OsStr]) -> Result<Services, Failure> {
+        let folder = temporary.path().join("organism");
+        note(&format!("starting an organism of {} in {}", tool.display(), folder.display()));
+        let mut command = Command::new(tool);
+        command.arg("dev").arg(&folder).args(options).current_dir(temporary.path());
+        let dev = Child::start("dev", command, temporary.path())?;
+        let mut services = Services { dev, folder, _temporary: temporary };
+        let _waiting = waiting_for("redlatch dev");
+        let begun = Monotonic::now();
+        while !services.is_ready() {
+            if let Some(failure) = services.dev.failure("redlatch dev") {
+                // The hint names a log, which is deleted with the folder.
+                return Err(Failure { hint: None, ..failure });
+            }
+            if begun.elapsed() > READY_TIMEOUT {
+                return Err(Failure::new(ExitCode::Unavailable, "redlatch dev was not ready in time")
+                    .hint("run the benchmark again on a quiet machine"));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Ok(services)
+    }
+
+    fn is_ready(&self) -> bool {
+        std::fs::read_to_string(self.dev.log()).is_ok_and(|log| log.lines().any(|it| it.starts_with("ready")))
+    }
+
+    fn processes(&self) -> Vec<u32> {
+        usage::children(self.dev.pid())
+    }
+
+    fn cpu_seconds(&self) -> f64 {
+        usage::cpu_seconds(&self.processes())
+    }
+}
+
+impl Drop for Services {
+    fn drop(&mut self) {
+        dev::stop_now(vec![&mut self.dev]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cost_has_a_ratio_only_with_an_earlier_build() {
+        let compared = over_earlier("time", " ms", 2.0, Some(4.0), 0.85);
+        assert_eq!((compared.ratio, compared.met), (Some(0.5), Some(true)));
+        let alone = over_earlier("time", " ms", 2.0, None, 0.85);
+        assert_eq!((alone.measured, alone.reference, alone.ratio, alone.met), (Some(2.0), None, None, None));
+    }
+
+    #[test]
+    fn rejects_a_folder_without_the_earlier_programs() {
+        let folder = tempfile::tempdir().expect("a folder");
+        assert_eq!(earlier_tool(folder.path()).expect_err("an empty folder").code, ExitCode::Usage);
+    }
+}
