@@ -3,6 +3,8 @@
 //! Git merges the trees without a checkout, so nothing of the repository runs. The request supplies every other byte.
 //! It can name a commit message by its digest. The gate then supplies that message, and all others read it in the candidate.
 
+mod batch;
+
 use std::collections::BTreeSet;
 use std::process::Output;
 
@@ -55,6 +57,8 @@ pub struct Rebuild<'a> {
     reapplies_undone: bool,
     /// What should be the message that the request names.
     message: Vec<u8>,
+    /// The commit that is being checked.
+    candidate: Option<String>,
 }
 
 /// The parts of a commit that a copy keeps. It loses its signature.
@@ -72,7 +76,8 @@ impl<'a> Rebuild<'a> {
     /// Runs nothing yet.
     pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
         let head = hex::encode(&request.head.0);
-        Rebuild { objects, request, onto: hex::encode(&onto.0), head, reapplies_undone: false, message: Vec::new() }
+        let onto = hex::encode(&onto.0);
+        Rebuild { objects, request, onto, head, reapplies_undone: false, message: Vec::new(), candidate: None }
     }
 
     /// Supplies the commit message that the request names by its digest.
@@ -122,10 +127,11 @@ impl<'a> Rebuild<'a> {
     /// # Errors
     /// As for [`Rebuild::check`].
     pub async fn restores_undone(&self, candidate: &Bytes) -> Result<bool, BuildError> {
-        let rebuild = match self.request.message_digest() {
+        let mut rebuild = match self.request.message_digest() {
             Some(_) => self.with_message(self.read(&hex::encode(&candidate.0)).await?.message),
             None => self.clone(),
         };
+        rebuild.candidate = Some(hex::encode(&candidate.0));
         match rebuild.build().await {
             Ok(built) if built == *candidate => return Ok(false),
             Err(error @ BuildError::Git(_)) => return Err(error),
@@ -202,9 +208,8 @@ impl<'a> Rebuild<'a> {
         // Only some heads need a merge commit, and its message is the agent's only if the request names it.
         let last = if self.contains(built, &self.head).await? { &self.head } else { built };
         let mut messages = Vec::from_iter(self.request.message_digest().into_iter().flat_map(|it| it.0));
-        for id in self.list(&self.onto, last, &[]).await? {
-            messages.extend(Digest::of(&self.read(&id).await?.message).0);
-        }
+        let ids = self.list(&self.onto, last, &[]).await?;
+        messages.extend(self.read_all(&ids, |it| Digest::of(&it.message).0).await?.concat());
         let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_patterns())));
         let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;
         let defining = files.split_inclusive(|it| *it == 0).filter(|entry| {
@@ -235,9 +240,18 @@ impl<'a> Rebuild<'a> {
 
     /// Applies each commit of the change. Returns the last commit and its tree.
     async fn pick_all(&self, below: &str) -> Result<(String, String), BuildError> {
+        let tree = self.read(&self.onto).await?.tree;
+        let ids = self.own_commits(below).await?;
+        match self.pick_batch(&ids, &tree).await {
+            Some(picked) => picked,
+            None => self.pick_each(ids, tree).await,
+        }
+    }
+
+    /// Applies these commits one by one, beginning with the tree of the branch. This defines the result of a rebase.
+    async fn pick_each(&self, ids: Vec<String>, mut tree: String) -> Result<(String, String), BuildError> {
         let mut last = self.onto.clone();
-        let mut tree = self.read(&self.onto).await?.tree;
-        for id in self.own_commits(below).await? {
+        for id in ids {
             let commit = self.read(&id).await?;
             let parent = commit.parent.clone().ok_or_else(|| BuildError::Conflict(format!("{id} has no parent")))?;
             // A sibling with the present files makes the parent the base of the merge. Git 2.38 has no option for that.
@@ -266,10 +280,7 @@ impl<'a> Rebuild<'a> {
         if tree == self.read(&self.onto).await?.tree {
             return Err(BuildError::Empty);
         }
-        let mut commits = Vec::new();
-        for id in self.own_commits(below).await? {
-            commits.push(self.read(&id).await?);
-        }
+        let commits = self.read_all(&self.own_commits(below).await?, |it| it).await?;
         let head = self.read(&self.head).await?;
         let mut squashed = match commits.first() {
             Some(first) => Commit { tree, author: first.author.clone(), message: squashed_message(&commits), ..head },
@@ -408,12 +419,22 @@ impl<'a> Rebuild<'a> {
         Commit::parse(&bytes).ok_or_else(|| BuildError::Conflict(format!("commit {id} is malformed")))
     }
 
-    async fn write(&self, commit: &Commit, parents: &[&str]) -> Result<String, BuildError> {
-        let parents = String::from_iter(parents.iter().map(|it| format!("parent {it}\n")));
-        let mut bytes = format!("tree {}\n{parents}author ", commit.tree).into_bytes();
+    /// The lines for author, committer and encoding.
+    fn headers(&self, commit: &Commit) -> Vec<u8> {
+        let mut bytes = b"author ".to_vec();
         bytes.extend([&commit.author, &b"\ncommitter "[..], &commit.committer, self.date().as_bytes()].concat());
         bytes.extend(commit.encoding.iter().flat_map(|it| [&b"\nencoding "[..], it].concat()));
-        bytes.extend([&b"\n\n"[..], &commit.message].concat());
+        bytes.push(b'\n');
+        bytes
+    }
+
+    fn encode(&self, commit: &Commit, parents: &[&str]) -> Vec<u8> {
+        let parents = String::from_iter(parents.iter().map(|it| format!("parent {it}\n")));
+        [format!("tree {}\n{parents}", commit.tree).as_bytes(), &self.headers(commit), b"\n", &commit.message].concat()
+    }
+
+    async fn write(&self, commit: &Commit, parents: &[&str]) -> Result<String, BuildError> {
+        let bytes = self.encode(commit, parents);
         let id = self.run(&["hash-object", "-t", "commit", "-w", "--stdin"], &bytes).await?;
         Ok(String::from_utf8_lossy(id.trim_ascii()).into_owned())
     }

@@ -1,0 +1,238 @@
+//! Builds a long change without starting git for each commit.
+//!
+//! Each merge of a rebase needs the tree of the previous one, and git before 2.49 answers a list of merges only at its
+//! end. So this module guesses all trees first, and then runs the merges of [`Rebuild::pick_each`] in one process. A
+//! result counts only if its merge began with the previous result. So a wrong guess costs time, and changes no commit.
+//!
+//! `None` always means that the caller must do the work commit by commit, as with git 2.38. Only that path words errors.
+
+use super::{BuildError, Commit, Rebuild};
+
+/// Fewer commits need fewer processes one by one.
+const BATCH_COMMITS_MIN: usize = 4;
+/// Most bytes of commits that one call reads.
+const READ_BYTES_MAX: usize = 16 << 20;
+/// `git fast-import` needs the name of a ref. It never creates this one.
+const IMPORT_REF: &str = "refs/redlatch/import";
+
+/// A commit of the change.
+struct Pick {
+    id: String,
+    parent: String,
+    /// Whether the commit has the files of its parent.
+    is_empty: bool,
+    commit: Commit,
+}
+
+/// The result of one merge.
+struct Merged {
+    tree: String,
+    is_clean: bool,
+}
+
+impl Rebuild<'_> {
+    /// Reads commits, and keeps a part of each.
+    pub(super) async fn read_all<T: Send>(&self, ids: &[String], part: fn(Commit) -> T) -> Result<Vec<T>, BuildError> {
+        if let Some(commits) = self.read_batch(ids).await {
+            return Ok(commits.into_iter().map(part).collect());
+        }
+        let mut parts = Vec::new();
+        for id in ids {
+            parts.push(part(self.read(id).await?));
+        }
+        Ok(parts)
+    }
+
+    /// Gives the result of [`Rebuild::pick_each`].
+    pub(super) async fn pick_batch(&self, ids: &[String], tree: &str) -> Option<Result<(String, String), BuildError>> {
+        let picks = self.picks(ids).await?;
+        let trees = match self.picked_trees(&picks, tree).await? {
+            Ok(trees) => trees,
+            Err(error) => return Some(Err(error)),
+        };
+        let mut copies = Vec::new();
+        for (pick, step) in picks.into_iter().zip(trees.windows(2)) {
+            if pick.is_empty || step[0] != step[1] {
+                let parent = copies.is_empty().then(|| self.onto.clone());
+                copies.push(Commit { tree: step[1].clone(), parent, ..pick.commit });
+            }
+        }
+        let last = self.write_batch(&copies).await?.pop().unwrap_or_else(|| self.onto.clone());
+        Some(Ok((last, trees.last()?.clone())))
+    }
+
+    async fn picks(&self, ids: &[String]) -> Option<Vec<Pick>> {
+        let commits = self.read_batch(ids).await?;
+        let parent_ids: Vec<String> = commits.iter().map(|it| it.parent.clone()).collect::<Option<_>>()?;
+        let parents = self.read_batch(&parent_ids).await?;
+        let mut picks = Vec::new();
+        for ((id, commit), parent) in ids.iter().zip(commits).zip(parents) {
+            let is_empty = commit.tree == parent.tree;
+            picks.push(Pick { id: id.clone(), parent: commit.parent.clone()?, is_empty, commit });
+        }
+        picks.iter().all(|it| self.is_plain(&it.commit)).then_some(picks)
+    }
+
+    /// The tree `first`, and then the tree after each commit.
+    async fn picked_trees(&self, picks: &[Pick], first: &str) -> Option<Result<Vec<String>, BuildError>> {
+        let mut trees = vec![first.to_owned()];
+        let mut candidate_trees = self.candidate_trees(picks.len()).await;
+        let mut round_size = picks.len();
+        while trees.len() <= picks.len() {
+            let done = trees.len() - 1;
+            let round = &picks[done..picks.len().min(done + round_size)];
+            let mut starts = match candidate_trees.take() {
+                Some(guesses) => guesses,
+                None => self.guessed_trees(round, &trees[done]).await?,
+            };
+            starts.insert(0, trees[done].clone());
+            let siblings = Vec::from_iter(round.iter().zip(&starts).map(|(pick, tree)| self.sibling(pick, tree)));
+            let siblings = self.write_batch(&siblings).await?;
+            let results = self.merge_batch(&siblings, round).await?;
+            for (index, merged) in results.into_iter().enumerate() {
+                if trees.last() != Some(&starts[index]) {
+                    break;
+                }
+                if !merged.is_clean {
+                    return self.merged_tree(&siblings[index], &round[index].id).await.err().map(Err);
+                }
+                trees.push(merged.tree);
+            }
+            // So the number of all merges grows only with the number of commits, even if many guesses are wrong.
+            round_size = 2 * (trees.len() - 1 - done);
+        }
+        Some(Ok(trees))
+    }
+
+    /// The trees of the candidate that is being checked, if it has this many new commits. They are only guesses too.
+    async fn candidate_trees(&self, count: usize) -> Option<Vec<String>> {
+        let range = format!("{}..{}", self.onto, self.candidate.as_ref()?);
+        let limit = format!("--max-count={}", count + 1);
+        let list = ["rev-list", "--first-parent", "--reverse", "--no-commit-header", "--format=%T", &limit, &range];
+        let trees = self.lines(&list, "").await?;
+        (trees.len() == count).then_some(trees)
+    }
+
+    /// Guesses the tree after each commit: merges that commit into `tree`, together with all commits before it.
+    async fn guessed_trees(&self, picks: &[Pick], tree: &str) -> Option<Vec<String>> {
+        let first = picks.first()?;
+        let sibling = self.write(&self.own(tree.to_owned(), ""), &[&first.parent]).await.ok()?;
+        let merged = self.merge_batch(&vec![sibling; picks.len()], picks).await?;
+        Some(merged.into_iter().map(|it| it.tree).collect())
+    }
+
+    fn sibling(&self, pick: &Pick, tree: &str) -> Commit {
+        Commit { parent: Some(pick.parent.clone()), ..self.own(tree.to_owned(), "") }
+    }
+
+    /// Merges each of `picks` into the commit at the same place in `ours`.
+    async fn merge_batch(&self, ours: &[String], picks: &[Pick]) -> Option<Vec<Merged>> {
+        let input = String::from_iter(ours.iter().zip(picks).map(|(ours, pick)| format!("{ours} {}\n", pick.id)));
+        let arguments = ["merge-tree", "--write-tree", "-z", "--name-only", "--no-messages", "--stdin"];
+        let output = self.run(&arguments, input.as_bytes()).await.ok()?;
+        let output = String::from_utf8_lossy(&output);
+        let mut results = Vec::new();
+        // The fields of a merge are its status, its tree, its files in conflict, and an empty one.
+        for record in output.split_terminator("\0\0") {
+            let mut fields = record.split('\0');
+            let is_clean = fields.next()? == "1";
+            results.push(Merged { tree: fields.next()?.to_owned(), is_clean });
+        }
+        (results.len() == picks.len()).then_some(results)
+    }
+
+    async fn read_batch(&self, ids: &[String]) -> Option<Vec<Commit>> {
+        if ids.len() < BATCH_COMMITS_MIN {
+            return None;
+        }
+        let input = ids.join("\n") + "\n";
+        let headers = self.lines(&["cat-file", "--batch-check=%(objecttype) %(objectsize)"], &input).await?;
+        let sizes: Vec<usize> =
+            headers.iter().map(|it| it.strip_prefix("commit ")?.parse().ok()).collect::<Option<_>>()?;
+        if sizes.len() != ids.len() || sizes.iter().copied().fold(0, usize::saturating_add) > READ_BYTES_MAX {
+            return None;
+        }
+        let output = self.contents(ids).await?;
+        let mut rest = &output[..];
+        sizes.into_iter().map(|size| Commit::parse(&rest.split_off(..size + 2)?[1..=size])).collect()
+    }
+
+    /// The content of each object, with a line feed before and after it.
+    async fn contents(&self, ids: &[String]) -> Option<Vec<u8>> {
+        self.run(&["cat-file", "--batch="], (ids.join("\n") + "\n").as_bytes()).await.ok()
+    }
+
+    /// Stores commits, and returns their ids. A commit without a parent follows the previous one.
+    async fn write_batch(&self, commits: &[Commit]) -> Option<Vec<String>> {
+        if commits.is_empty() {
+            return Some(Vec::new());
+        }
+        let mut input = Vec::new();
+        for (index, commit) in commits.iter().enumerate() {
+            let mark = index + 1;
+            let parent = commit.parent.clone().unwrap_or_else(|| format!(":{index}"));
+            input.extend(format!("commit {IMPORT_REF}\nmark :{mark}\n").bytes());
+            input.extend(self.headers(commit));
+            input.extend(format!("data {}\n", commit.message.len()).bytes());
+            input.extend(&commit.message);
+            input.extend(format!("\nfrom {parent}\nM 040000 {} \"\"\n\nget-mark :{mark}\n", commit.tree).bytes());
+        }
+        input.extend(format!("reset {IMPORT_REF}\n\ndone\n").bytes());
+        let output = self.run(&["fast-import", "--quiet", "--done"], &input).await.ok()?;
+        let ids = Vec::from_iter(String::from_utf8_lossy(&output).lines().map(str::to_owned));
+        // Git has composed these commits. They must have exactly the bytes that `write` would store.
+        let mut expected = Vec::new();
+        for (index, commit) in commits.iter().enumerate() {
+            let parent = commit.parent.as_ref().or_else(|| ids.get(index.checked_sub(1)?))?;
+            expected.extend([&b"\n"[..], &self.encode(commit, &[parent]), b"\n"].concat());
+        }
+        (self.contents(&ids).await? == expected).then_some(ids)
+    }
+
+    async fn lines(&self, arguments: &[&str], input: &str) -> Option<Vec<String>> {
+        let output = self.run(arguments, input.as_bytes()).await.ok()?;
+        Some(String::from_utf8_lossy(&output).lines().map(str::to_owned).collect())
+    }
+
+    /// Whether every git accepts the copy of a commit. `hash-object` and `fast-import` refuse different flaws.
+    fn is_plain(&self, commit: &Commit) -> bool {
+        let committer = [&commit.committer, self.date().as_bytes()].concat();
+        is_plain_identity(&commit.author)
+            && is_plain_identity(&committer)
+            && !self.headers(commit).contains(&0)
+            && !commit.message.contains(&0)
+    }
+}
+
+/// Whether an author or committer has exactly the form `NAME <ADDRESS> SECONDS +HHMM`.
+fn is_plain_identity(identity: &[u8]) -> bool {
+    let identity = String::from_utf8_lossy(identity);
+    let Some((person, date)) = identity.split_once("> ") else {
+        return false;
+    };
+    let (Some((name, address)), Some((seconds, zone))) = (person.split_once(" <"), date.split_once(' ')) else {
+        return false;
+    };
+    let is_zone = |digits: &str| digits.parse::<u16>().is_ok_and(|it| it <= 1_400 && format!("{it:04}") == digits);
+    !name.is_empty()
+        && [name, address].iter().all(|it| !it.contains(['<', '>']))
+        && seconds.parse::<u32>().is_ok_and(|it| it.to_string() == seconds)
+        && zone.strip_prefix(['+', '-']).is_some_and(is_zone)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaves_unusual_identities_to_hash_object() {
+        for identity in ["A B <a@b> 1700000000 +0530", "a <> 0 -0000"] {
+            assert!(is_plain_identity(identity.as_bytes()), "{identity}");
+        }
+        let persons = ["<a>", " <a>", "a<a>", "a <a> <b>", "a <<a>", "a> <a>"].map(|it| format!("{it} 1 +0000"));
+        let dates = ["01 +0000", "+1 +0000", "1 0000", "1 +000", "1 +1500", "1 +0000 ", "1"];
+        for identity in persons.into_iter().chain(dates.map(|it| format!("a <a> {it}"))) {
+            assert!(!is_plain_identity(identity.as_bytes()), "{identity}");
+        }
+    }
+}
