@@ -43,8 +43,7 @@ impl CloneRecord {
 
     /// The recorded folder, whatever it contains today.
     pub fn folder(&self) -> Option<PathBuf> {
-        let value = self.value(FOLDER_KEY)?;
-        Some(PathBuf::from(OsStr::from_bytes(&value))).filter(|it| it.is_absolute())
+        folder_in(&self.settings())
     }
 
     /// The folder of the recorded organism. `None` if the clone records no organism.
@@ -52,9 +51,10 @@ impl CloneRecord {
     /// # Errors
     /// [`Failure`] if the folder has no organism any more, or has another organism.
     pub fn organism(&self) -> Option<Result<PathBuf, Failure>> {
-        let folder = self.folder()?;
+        let settings = self.settings();
+        let folder = folder_in(&settings)?;
         let flaw = match file::digest_file(&folder.join(GENESIS_FILE)) {
-            Ok(genesis) if self.value(GENESIS_KEY) == Some(genesis.to_string().into_bytes()) => {
+            Ok(genesis) if value_in(&settings, GENESIS_KEY) == Some(genesis.to_string().as_bytes()) => {
                 return Some(Ok(folder));
             }
             Ok(_) => "that folder now has another organism",
@@ -77,12 +77,20 @@ impl CloneRecord {
         Ok(())
     }
 
-    fn value(&self, key: &str) -> Option<Vec<u8>> {
-        let mut value = self.0.run(&["config", "--local", "--no-includes", "--null", "--get", key]).ok()?;
-        // Remove the zero byte that `--null` appends.
-        value.pop();
-        Some(value)
+    /// Both settings, from one call of git. Each is its key, a line feed, its value and a zero byte.
+    fn settings(&self) -> Vec<u8> {
+        let list = ["config", "--local", "--no-includes", "--null", "--get-regexp", r"^redlatch\."];
+        self.0.run(&list).unwrap_or_default()
     }
+}
+
+/// The last value of a key, which is the one that git uses.
+fn value_in<'a>(settings: &'a [u8], key: &str) -> Option<&'a [u8]> {
+    settings.rsplit(|it| *it == 0).find_map(|it| it.strip_prefix(key.as_bytes())?.strip_prefix(b"\n"))
+}
+
+fn folder_in(settings: &[u8]) -> Option<PathBuf> {
+    Some(PathBuf::from(OsStr::from_bytes(value_in(settings, FOLDER_KEY)?))).filter(|it| it.is_absolute())
 }
 
 #[cfg(test)]

@@ -176,7 +176,7 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
 /// # Errors
 /// [`Failure`] if the gated repository cannot be read.
 pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(), Failure> {
-    if !plan.git.is_shallow() {
+    if !plan.was_shallow || !plan.git.is_shallow() {
         return Ok(());
     }
     let base = if plan.creates_ref() {

@@ -11,11 +11,13 @@ use super::plan::Plan;
 use crate::checkout::lfs::{Pointer, next_blob};
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::git::GitError;
+use crate::git::{Git, GitError};
 use crate::progress::Progress;
 
 /// Leaves out the blobs that are too large to be a pointer.
 const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
+/// Leaves out commits and trees.
+const ONLY_BLOBS: [&str; 2] = ["--filter=object:type=blob", "--filter-provided-objects"];
 /// Most object ids on one command line.
 const IDS_PER_CALL: usize = 512;
 /// Git LFS finds the server of a path only if a remote has that path. The remote exists only for the call.
@@ -115,15 +117,23 @@ fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result
         "--stdin",
     ];
     let range = range.join("\n") + "\n";
-    let objects = plan.git.run_with_input(&list, range.as_bytes())?;
-    // Before 2.32, `rev-list` cannot leave out commits and trees.
-    let kinds = ["cat-file", "--batch-check=%(objecttype) %(objectname)"];
-    let kinds = plan.git.run_with_input(&kinds, &objects)?;
-    let lines = kinds.split_inclusive(|byte| *byte == b'\n');
-    let blobs: Vec<&[u8]> = lines.filter_map(|it| it.strip_prefix(b"blob ")).collect();
-    let batch = ["cat-file", "--batch=%(objectsize)"];
-    let contents = plan.git.run_with_input(&batch, &blobs.concat())?;
+    let blobs = match plan.git.run_with_input(&[&list[..], &ONLY_BLOBS].concat(), range.as_bytes()) {
+        Ok(blobs) => blobs,
+        // Before 2.32, `rev-list` cannot leave out commits and trees.
+        Err(_) => blobs_among(&plan.git, &plan.git.run_with_input(&list, range.as_bytes())?)?,
+    };
+    if blobs.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let contents = plan.git.run_with_input(&["cat-file", "--batch=%(objectsize)"], &blobs)?;
     ids_in(&contents).ok_or(GitError::Unreadable("cat-file"))
+}
+
+/// The lines with the ids of blobs.
+fn blobs_among(git: &Git, objects: &[u8]) -> Result<Vec<u8>, GitError> {
+    let kinds = git.run_with_input(&["cat-file", "--batch-check=%(objecttype) %(objectname)"], objects)?;
+    let lines = kinds.split_inclusive(|byte| *byte == b'\n');
+    Ok(Vec::from_iter(lines.filter_map(|it| it.strip_prefix(b"blob "))).concat())
 }
 
 /// The ids in the pointers among these blobs. Each blob is a line with its size, its content, and a line feed.

@@ -53,6 +53,8 @@ pub(super) struct Plan<'a> {
     /// The source repository.
     pub(super) git: Git,
     pub(super) format: ObjectFormat,
+    /// Whether the source repository was a shallow clone when the command began.
+    pub(super) was_shallow: bool,
     /// Path or URL of the gated repository.
     pub(super) remote: &'a str,
     /// Whether the repository is on a forge, where a relay moves the branch.

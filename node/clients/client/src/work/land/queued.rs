@@ -158,10 +158,19 @@ fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
 fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
     let Plan { git, land, commit, .. } = plan;
     let (head, format) = ObjectId::of_bytes(&land.old.0).ok_or_else(|| refused(Refusal::StaleHead))?;
+    let merge_base = || {
+        let found = git.line(&["merge-base", &head.to_string(), &commit.to_string()]).ok()?;
+        hex::decode(found).ok().map(Bytes)
+    };
+    // Most clones have the head and all its history.
+    if !plan.was_shallow
+        && let Some(found) = merge_base()
+    {
+        return Ok(found);
+    }
     rebase::fetch(git, plan.remote, land.resource.reference.as_str(), &head, format)?;
     rebase::deepen(git, &head, commit, client.reporter())?;
-    let found = git.line(&["merge-base", &head.to_string(), &commit.to_string()]).ok();
-    found.and_then(|it| hex::decode(it).ok()).map(Bytes).ok_or_else(|| {
+    merge_base().ok_or_else(|| {
         let what = "the commit and the branch have no common history";
         Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
     })

@@ -23,6 +23,7 @@ pub(super) struct Target<'a> {
     /// The source repository.
     git: Git,
     format: ObjectFormat,
+    was_shallow: bool,
     remote: Remote,
     branch: GitRef,
     /// The head of the branch, if the search for the branch has shown it.
@@ -60,7 +61,8 @@ impl<'a> Target<'a> {
             let (reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
             Ok((remote, reference, listed_head))
         };
-        let (found, named) = together(find_branch, || git.named_commit(&arguments.commit));
+        let (found, (named, was_shallow)) =
+            together(find_branch, || (git.named_commit(&arguments.commit), git.is_shallow()));
         let (commit, format) = named.map_err(no_source)?;
         let (remote, reference, listed_head) = found?;
         let needs_exact_commit =
@@ -71,7 +73,7 @@ impl<'a> Target<'a> {
             ));
         }
         let branch = GitRef { repository: remote.name.clone(), reference: branch::name(&git, &reference)? };
-        Ok(Target { arguments, git, format, remote, branch, listed_head, commit })
+        Ok(Target { arguments, git, format, was_shallow, remote, branch, listed_head, commit })
     }
 
     /// Merges or rebases the commit, unless a gate's service does that. A retry begins with the previous candidate.
@@ -145,6 +147,7 @@ impl<'a> Target<'a> {
             arguments: self.arguments,
             git: git.clone(),
             format: self.format,
+            was_shallow: self.was_shallow,
             remote: &remote.address,
             is_relayed: rules.relayed.contains(land.resource.repository.as_str()),
             creates_protected_ref: land.old.0.is_empty() && rules.constitution.protects(&land.resource),
