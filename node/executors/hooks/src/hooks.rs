@@ -174,7 +174,7 @@ async fn land(
     installed::check_transaction_hook(&repository.folder)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let (_state, until) =
-        check_and_claim(configured, repository, landing, intent, possible_holds, pusher.clone()).await?;
+        check_and_claim(configured, repository, landing, intent, possible_holds, pusher.clone(), None).await?;
     pass::issue(&repository.folder, &pusher, until)
 }
 

@@ -28,7 +28,7 @@ use tokio::process::Child;
 use tokio::runtime::Handle;
 
 use super::installed::{HOOKS, read_own_hook};
-use super::landing::{check_and_claim, settle};
+use super::landing::{Inspection, check_and_claim, settle};
 use super::pass::Expiry;
 use super::repository::{Repository, is_plain_ref};
 use super::update::{self, Landing, Push, Update};
@@ -50,12 +50,14 @@ pub(super) struct Mover {
     folder: PathBuf,
     /// The gate of the last move, if that has succeeded.
     kept: Mutex<Option<KeptGate>>,
+    /// The inspection of the landing whose ballot has begun last.
+    inspection: Mutex<Option<Inspection>>,
     push_notice: Once,
 }
 
 impl Mover {
     pub(super) fn new(config: PathBuf, folder: PathBuf) -> Mover {
-        Mover { config, folder, kept: Mutex::default(), push_notice: Once::new() }
+        Mover { config, folder, kept: Mutex::default(), inspection: Mutex::default(), push_notice: Once::new() }
     }
 
     /// Whether a push would run only the gate's own checks.
@@ -74,6 +76,13 @@ impl Mover {
 }
 
 impl RefMover for Mover {
+    fn prepare(&self, land: &LandPayload, intent: IntentDigest) {
+        let inspection = Repository::open(&self.folder)
+            .ok()
+            .and_then(|repository| Inspection::of(&repository, landing_of(&repository, land, intent).ok()?));
+        *self.inspection.lock().unwrap_or_else(PoisonError::into_inner) = inspection;
+    }
+
     fn land(&self, git: &Git, land: &LandPayload, intent: IntentDigest) -> Result<bool, GateError> {
         if !is_plain_ref(land.resource.reference.as_str()) {
             return Ok(false);
@@ -87,6 +96,7 @@ impl RefMover for Mover {
         let repository = repository?;
         let digests = file_digests(&self.config)?;
         let landing = landing_of(&repository, land, intent)?;
+        let inspection = self.inspection.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let current = kept.take().filter(|(_, earlier)| *earlier == digests);
         let moved = async {
@@ -94,7 +104,7 @@ impl RefMover for Mover {
                 Some((configured, _)) => configured,
                 None => LoadedGate::load(&self.config).await?,
             };
-            move_ref(&mut configured, &repository, git, &landing, intent).await.map(|()| configured)
+            move_ref(&mut configured, &repository, git, &landing, intent, inspection).await.map(|()| configured)
         };
         let configured = tokio::task::block_in_place(|| Handle::current().block_on(moved))?;
         *kept = Some((configured, digests));
@@ -118,6 +128,7 @@ async fn move_ref(
     git: &Git,
     landing: &Landing,
     intent: IntentDigest,
+    inspection: Option<Inspection>,
 ) -> Result<(), GateError> {
     let bounds = configured.gate.bounds();
     // An earlier try has moved the ref, and its report is missing.
@@ -135,7 +146,8 @@ async fn move_ref(
     let ((), possible_holds) = tokio::try_join!(world::blocking(move || own.check_complete(&wanted)), questions)?;
     let process = start(git)?;
     let id = process.id().and_then(|it| pusher::identify(it.into())).ok_or(GitError::Unreadable("update-ref"))?;
-    let (state, until) = check_and_claim(configured, repository, landing, intent, &possible_holds, id).await?;
+    let (state, until) =
+        check_and_claim(configured, repository, landing, intent, &possible_holds, id, inspection).await?;
     // After a failure the claim stays open for a retry, as that of a push does.
     swap(process, landing, Expiry::of(until)?, bounds.freshness).await?;
     settle(configured, repository, &state).await

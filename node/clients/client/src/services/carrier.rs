@@ -4,12 +4,15 @@
 //! process has stopped, and a second service only repeats steps.
 
 mod forge;
+mod lines;
+mod packs;
 mod size;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
@@ -30,7 +33,7 @@ use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 use crate::checks::receipt_in;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, FailureCause, refused};
-use crate::git::{Git, GitError, ObjectId};
+use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
 use crate::intent::cause::{Cause, Prospect};
 use crate::intent::watch::Watch;
@@ -38,6 +41,8 @@ use crate::push;
 use crate::work::queue::Listing;
 
 pub use forge::{ForgeLanding, ListedCommit, PullRequests};
+use lines::LastLines;
+use packs::{PackContents, PackSender};
 
 /// Pause before a step is repeated, and between two signs of life.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -53,9 +58,14 @@ const DECISION_WAIT: Duration = Duration::from_secs(120);
 const FINDINGS_ASKS_MAX: usize = 10;
 /// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
+/// Makes `for-each-ref` print what `ls-remote` prints.
+const REF_FORMAT: &str = "--format=%(objectname)%09%(refname)";
 
 /// Moves the refs of a repository with hooks, with the checks of these hooks.
 pub trait RefMover: Send + Sync {
+    /// Called when the ballot of a landing begins. May make the checks that depend only on its two commit ids.
+    fn prepare(&self, _land: &LandPayload, _intent: IntentDigest) {}
+
     /// Claims a committed landing, moves its ref, and reports the outcome. Returns `false`, and does nothing, if the
     /// landing needs a push. It blocks, so that a service that stops finishes the move first.
     ///
@@ -106,6 +116,13 @@ impl GatedRepository {
     }
 
     fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
+        // One process reads a local ref. `ls-remote` starts three, but it also knows HEAD.
+        if self.forge.is_none()
+            && let Ok(listed) = self.git.run(&["for-each-ref", REF_FORMAT, "--end-of-options", reference.as_str()])
+            && let Some(head) = listed_refs(&listed).remove(reference.as_str())
+        {
+            return Ok(Bytes(head));
+        }
         let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |(git, url)| (git, url));
         let head = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
         Ok(Bytes(head.map(|it| it.bytes().to_vec()).unwrap_or_default()))
@@ -148,12 +165,14 @@ struct Tries {
 pub struct Carrier {
     repository: Name,
     tries: BTreeMap<Digest, Tries>,
+    lines: LastLines,
+    packs: PackSender,
 }
 
 impl Carrier {
     /// Asks no node yet.
     pub fn new(repository: Name) -> Carrier {
-        Carrier { repository, tries: BTreeMap::new() }
+        Carrier { repository, tries: BTreeMap::new(), lines: LastLines::default(), packs: PackSender::default() }
     }
 
     /// Carries requests for about this long. `client` has the gate's key.
@@ -170,12 +189,15 @@ impl Carrier {
         }
         // A task of its own, because git blocks this one.
         let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(show_life(client.clone(), self.repository.clone()));
+        let is_asking = Arc::new(AtomicBool::new(false));
+        tasks.spawn(show_life(client.clone(), self.repository.clone(), Arc::clone(&is_asking)));
         let started = Monotonic::now();
         let mut known = None;
         while started.elapsed() < time {
             let client = client.for_call().await?;
+            is_asking.store(true, Ordering::Relaxed);
             let listing = client.listing_after(known, self.queue_request()).await?;
+            is_asking.store(false, Ordering::Relaxed);
             self.round(&client, gated, &listing).await?;
             known = Some(listing.version);
         }
@@ -211,7 +233,9 @@ impl Carrier {
             client.restart_deadline();
             let (signer, rules) = &client.signer().await?;
             if signer.subject.subject_id == entry.request.executor_subject_id {
-                Carried { client, signer, rules, gated, entry }.try_step(tries).await?;
+                Carried { client, signer, rules, gated, lines: &self.lines, packs: &self.packs, entry }
+                    .try_step(tries)
+                    .await?;
             }
             // A request can wait for its forge for days, and each look costs calls.
             let waits_for_forge = gated.forge.is_some()
@@ -223,13 +247,15 @@ impl Carrier {
     }
 }
 
-/// Keeps telling the leader that this service runs.
-async fn show_life(client: Client, repository: Name) {
+/// Keeps telling the leader that this service runs. The service's own question for the queue says that too.
+async fn show_life(client: Client, repository: Name, is_asking: Arc<AtomicBool>) {
     let is_carrying = true;
     loop {
         world::sleep(RETRY_PAUSE).await;
-        // The rounds report an outage.
-        let _ = client.clone().listing(repository.as_str(), is_carrying).await;
+        if !is_asking.load(Ordering::Relaxed) {
+            // The rounds report an outage.
+            let _ = client.clone().listing(repository.as_str(), is_carrying).await;
+        }
     }
 }
 
@@ -239,6 +265,8 @@ struct Carried<'a> {
     signer: &'a Signer,
     rules: &'a InForce,
     gated: &'a GatedRepository,
+    lines: &'a LastLines,
+    packs: &'a PackSender,
     entry: &'a Entry,
 }
 
@@ -258,6 +286,12 @@ impl Carried<'_> {
             Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
             Step::Move(intent) => self.move_ref(*intent).map(|()| None),
+            Step::Freeze(receipts) if !receipts.is_empty() => {
+                if let Some(land) = self.entry.landing() {
+                    self.send_pack(&land.new, None, receipts).await;
+                }
+                Ok(Some(QueueActV1::Advance(self.entry.id)))
+            }
             // `RequestCheck`, `Freeze`, `Drop` and `End` need no git: the journal makes them when the gate asks.
             // `round` skips the steps that only wait.
             _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
@@ -276,6 +310,11 @@ impl Carried<'_> {
         let failure = match self.work(tries).await {
             Ok(None) => return Ok(()),
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
+                Ok(_) if self.is_ready_after(&act, &tries.step) => {
+                    // The next round repeats this step if it fails.
+                    let _ = self.client.act_on_queue(self.signer, &QueueActV1::Advance(id)).await?;
+                    return Ok(());
+                }
                 // The request has another step by now.
                 Ok(_) | Err(Refusal::WrongState | Refusal::StaleHead | Refusal::UnknownIntent) => return Ok(()),
                 Err(refusal) => refused(refusal),
@@ -295,6 +334,15 @@ impl Carried<'_> {
             let _ = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
         }
         Ok(())
+    }
+
+    /// Whether only the freeze can follow an accepted act, so that the service need not ask for the next step. A relay
+    /// must ask its forge first.
+    fn is_ready_after(&self, act: &QueueActV1, step: &Step) -> bool {
+        matches!(act, QueueActV1::Build(_, BuildV1 { result: BuildResult::Commit(..), .. }))
+            && matches!(step, Step::Build(_, false))
+            && self.gated.forge.is_none()
+            && self.rules.constitution.possible_checks_of(&self.entry.request.land.resource).next().is_none()
     }
 
     fn end(&self, failure: &Failure) -> QueueActV1 {
@@ -322,7 +370,7 @@ impl Carried<'_> {
         if let Some(end) = self.end_if_huge(above.unwrap_or(&land.old))? {
             return Ok(end);
         }
-        let lines = git.changed_lines(above.unwrap_or(&land.old), &land.new)?;
+        let lines = self.lines.between(git, above.unwrap_or(&land.old), &land.new)?;
         // Squashed commits pile up on an agent's branch. The parent is among the newest ones.
         let (own, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
         Ok(QueueActV1::List(self.entry.id, above.cloned(), own.with_lines(lines.as_ref())))
@@ -362,11 +410,12 @@ impl Carried<'_> {
                     git.rebased_contents(&id, &head, base.as_ref(), parent.as_ref())?
                 };
                 if self.rules.feature_level >= TEAM_LEVEL {
-                    contents = contents.with_lines(git.changed_lines(&onto, &commit)?.as_ref());
+                    contents = contents.with_lines(self.lines.between(git, &onto, &commit)?.as_ref());
                     let owned = self.rules.constitution.path_rules(&request.land.resource.repository);
                     let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
                     contents = git.list_owned(contents, &owned, below, &commit)?;
                 }
+                self.send_pack(&commit, base.as_ref(), &request.evidence).await;
                 BuildResult::Commit(commit, contents, change)
             }
             Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
@@ -374,6 +423,20 @@ impl Carried<'_> {
             Err(error) => return Err(Failure::new(ExitCode::Error, error.to_string())),
         };
         Ok(QueueActV1::Build(self.entry.id, BuildV1 { onto, result }))
+    }
+
+    /// Sends the verifiers these evidence files, and the objects of the commit and of its request above `base`. A relay
+    /// sends nothing, because its copy does not show what the forge keeps.
+    async fn send_pack(&self, commit: &Bytes, base: Option<&ObjectId>, evidence: &[Digest]) {
+        if self.gated.forge.is_some() {
+            return;
+        }
+        let land = &self.entry.request.land;
+        let mut candidates = vec![commit.clone(), land.new.clone()];
+        candidates.dedup();
+        let repository = land.resource.repository.clone();
+        let contents = PackContents { repository, candidates, base: base.cloned(), evidence: evidence.to_vec() };
+        self.packs.send(self.client, self.signer, &self.gated.git, contents).await;
     }
 
     /// The commit of the request on top of `onto`, and the digest of its change.
@@ -409,6 +472,9 @@ impl Carried<'_> {
         }
         // Most decisions are made by then, and these questions would only delay them.
         if waited < RETRY_PAUSE {
+            if let Some((mover, land)) = self.gated.mover.as_ref().zip(self.entry.landing()) {
+                mover.prepare(&land, intent);
+            }
             return Ok(None);
         }
         let Some(cause) = watch.fetch_cause().await else {

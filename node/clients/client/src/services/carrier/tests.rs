@@ -1,8 +1,11 @@
 //! Builds the commits of requests with the real git.
 
 use std::fs;
+use std::process::Output;
+use std::sync::atomic::AtomicUsize;
 
-use redlatch_link::rebuild::{BuildError, Rebuild};
+use futures::future::BoxFuture;
+use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
 use redlatch_types::Bytes;
 use redlatch_types::limits::CHANGED_LINES_MAX;
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
@@ -84,6 +87,115 @@ impl History {
         let built = self.build(method, head, onto).await.expect("no conflict");
         Rebuild::new(&self.git, &self.request(method, head), onto).change_digest(&built, &[&check]).await.expect("read")
     }
+}
+
+/// Counts the calls of git.
+struct Counted<'a> {
+    git: &'a Git,
+    calls: AtomicUsize,
+    /// Whether calls for many commits fail, so that a build works commit by commit.
+    refuses_batches: bool,
+}
+
+impl Objects for Counted<'_> {
+    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>> {
+        self.calls.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        if self.refuses_batches && arguments.iter().any(|it| it.starts_with("--batch")) {
+            return Box::pin(async { Err("refused".to_owned()) });
+        }
+        self.git.git(arguments, input)
+    }
+}
+
+/// Builds a request, checks the commit, and computes its digest. Also returns the number of calls of git.
+async fn counted_build(
+    git: &Git,
+    request: &RequestedV1,
+    onto: &Bytes,
+    refuses_batches: bool,
+) -> (Result<(Bytes, Digest), BuildError>, usize) {
+    let counted = Counted { git, calls: AtomicUsize::new(0), refuses_batches };
+    let result = async {
+        let rebuild = Rebuild::new(&counted, request, onto);
+        let built = rebuild.commit().await?;
+        rebuild.check(&built).await?;
+        let change = rebuild.change_digest(&built, &[]).await?;
+        Ok::<_, BuildError>((built, change))
+    };
+    let result = result.await;
+    (result, counted.calls.into_inner())
+}
+
+#[tokio::test]
+async fn the_calls_of_git_do_not_grow_with_the_commits_of_a_change() {
+    for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
+        let it = History::new(format);
+        let onto = it.commit(&it.root, "a", "1\n2\n3\n4\n6\n");
+        it.commit(&it.root, "b", "b");
+        let heads = Vec::from_iter((0..8).map(|number| it.write("a", &format!("first {number}\n2\n3\n4\n5\n"))));
+        let has_batches = it.git.has_version([2, 39]).expect("git runs");
+        for method in [Rebase, Merge, Squash] {
+            let (_, few_calls) = counted_build(&it.git, &it.request(method, &heads[3]), &onto, false).await;
+            let long = it.request(method, &heads[7]);
+            let (built, calls) = counted_build(&it.git, &long, &onto, false).await;
+            assert!(built.is_ok(), "{method}: {built:?}");
+            assert_eq!(calls == few_calls, has_batches, "{method}: {few_calls} and {calls} calls");
+            assert_eq!(built, counted_build(&it.git, &long, &onto, true).await.0, "{method}");
+        }
+        assert_eq!(it.run(&["for-each-ref", "refs/redlatch"]), "");
+    }
+}
+
+#[tokio::test]
+async fn batches_give_the_commits_and_conflicts_of_single_calls() {
+    let it = History::new(ObjectFormat::Sha1);
+    it.commit(&it.root, "a", "0\n2\n3\n4\n5\n");
+    let onto = it.write("other", "theirs");
+    // The change makes the branch's edit of the first line too, and takes it back. No guess sees that.
+    it.commit(&it.root, "first", "first");
+    it.write("a", "0\n2\n3\n4\n6\n");
+    it.write("a", "1\n2\n3\n4\n6\n");
+    it.write("b", "b");
+    let taken_back = it.write("c", "c");
+
+    it.commit(&it.root, "first", "first");
+    it.run(&["commit", "-q", "--allow-empty", "--allow-empty-message", "-m", ""]);
+    it.run(&["mv", "a", "moved"]);
+    it.run(&["-c", "i18n.commitEncoding=ISO-8859-1", "commit", "-q", "-m", "done\n\nfrom :1"]);
+    let unusual = it.write("b", "b");
+    it.write("other", "mine");
+    let conflicting = it.write("c", "c");
+
+    for (head, is_built) in [(taken_back, false), (unusual, true), (conflicting, false)] {
+        for method in [Rebase, Squash] {
+            let request = it.request(method, &head);
+            let (built, _) = counted_build(&it.git, &request, &onto, false).await;
+            assert_eq!(built.is_ok(), is_built, "{method}: {built:?}");
+            assert_eq!(built, counted_build(&it.git, &request, &onto, true).await.0, "{method}");
+        }
+    }
+}
+
+#[test]
+fn remembers_changed_lines_only_for_the_same_commits() {
+    let it = History::new(ObjectFormat::Sha1);
+    let head = it.write("b", "a new line");
+    let lines = LastLines::default();
+    let listed = lines.between(&it.git, &it.root, &head).expect("git runs");
+    assert!(listed.is_some());
+    let failing = Git::in_folder(&it.folder.path().join("missing"));
+    assert_eq!(lines.between(&failing, &it.root, &head).expect("remembered"), listed);
+    assert!(lines.between(&failing, &head, &it.root).is_err());
+}
+
+#[test]
+fn reads_the_head_of_exactly_the_named_ref() {
+    let it = History::new(ObjectFormat::Sha1);
+    it.run(&["branch", "topic/a"]);
+    let gated = GatedRepository { git: it.git.clone(), forge: None, pull_requests: None, mover: None };
+    let head = |name| gated.head(&Text::lossy(name)).expect("git runs");
+    assert_eq!([head("refs/heads/topic/a"), head("HEAD")], [it.root.clone(), it.root.clone()]);
+    assert_eq!(head("refs/heads/topic"), Bytes::default());
 }
 
 #[tokio::test]

@@ -1,0 +1,25 @@
+//! Remembers the changed lines of one change. The service needs them twice if the branch has not moved: to list a
+//! request, and to build it.
+
+use std::sync::{Mutex, PoisonError};
+
+use redlatch_types::Bytes;
+use redlatch_types::records::ChangedLinesV1;
+
+use crate::git::{Git, GitError};
+
+/// The last two commits that were compared, and their changed lines.
+#[derive(Default)]
+pub(super) struct LastLines(Mutex<Option<([Bytes; 2], ChangedLinesV1)>>);
+
+impl LastLines {
+    /// Like [`Git::changed_lines`]. `None` is not remembered, because a missing file can arrive later.
+    pub(super) fn between(&self, git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, GitError> {
+        let commits = [old.clone(), new.clone()];
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_none_or(|(compared, _)| *compared != commits) {
+            *last = git.changed_lines(old, new)?.map(|lines| (commits, lines));
+        }
+        Ok(last.as_ref().map(|(_, lines)| lines.clone()))
+    }
+}
