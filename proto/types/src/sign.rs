@@ -9,6 +9,8 @@
 //!
 //! This module does not know which key may sign what. That depends on the state.
 
+mod valid;
+
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
@@ -32,12 +34,22 @@ pub struct BadSignature;
 #[error("not an acceptable Ed25519 public key (not a point, not canonical, or of small order)")]
 pub struct BadKey;
 
-/// The only Ed25519 verification in redlatch.
+/// The only Ed25519 verification in redlatch. A process does not repeat the check of a signature that it has just
+/// found valid.
 ///
 /// # Errors
 /// [`BadSignature`] unless S < L, A and R are canonical points that are not of small order, and the
 /// cofactorless equation holds.
 pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
+    valid::VALID.check_once(key, message, signature, || verify_strictly(key, message, signature))
+}
+
+/// Makes this process check every signature again. For benchmarks that check one signature repeatedly.
+pub fn forget_valid_signatures() {
+    valid::VALID.clear();
+}
+
+fn verify_strictly(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
     let key = acceptable(key).ok_or(BadSignature)?;
     // `verify_strict` refuses an R of small order. It also compares the bytes of R with the
     // canonical bytes of the expected point, so another encoding of R cannot pass.

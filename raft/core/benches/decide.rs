@@ -9,7 +9,7 @@ use criterion::{BatchSize, Criterion};
 use redlatch_journal::{Authority, Command, admit, decide, evolve};
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{AgentQuorumDecisionV1, CausalEnvelopeV1, SentinelVerdictV1, VoteV1};
-use redlatch_types::sign::{preimage, verify};
+use redlatch_types::sign::{forget_valid_signatures, preimage, verify};
 use redlatch_types::{Canonical, Envelope, PublicKey, Record, Signature};
 use world::*;
 
@@ -103,6 +103,7 @@ fn states(steps: &[RecordedCommand]) -> Vec<Authority> {
 }
 
 fn verified(signed: &[Signed]) {
+    forget_valid_signatures();
     for it in signed {
         black_box(verify(&it.key, &it.message, &it.signature)).expect("they hold");
     }

@@ -1,14 +1,13 @@
 //! Checks a signed head against a policy.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
 use super::{Group, Policy};
 use crate::bytes::PublicKey;
 use crate::checkpoint::{Checkpoint, CheckpointError, Origin};
-use crate::note::{Note, SignatureError, SignatureLine, Statement, VerifierKey};
+use crate::note::{Note, SignatureError, Statement};
 
 /// Why no policy can accept a head: it is damaged or forged.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
@@ -129,8 +128,8 @@ impl Policy {
             let Some((name, key)) = self.keys().find(|(_, key)| key.is_named_by(line)) else {
                 continue;
             };
-            let statement = verify_once(key, head.text(), line)
-                .map_err(|why| InvalidHead::Signature { name: name.to_owned(), why })?;
+            let statement =
+                key.verify(head.text(), line).map_err(|why| InvalidHead::Signature { name: name.to_owned(), why })?;
             match statement {
                 Statement::Signed => signers.log = true,
                 Statement::Observed { time_s } => {
@@ -141,36 +140,6 @@ impl Policy {
         }
         Ok(signers)
     }
-}
-
-/// Most valid signature lines that a thread remembers.
-const VALID_LINES_MAX: usize = 64;
-
-thread_local! {
-    /// The lines that this thread has verified last, each with its key and text. The receipts of concurrent decisions
-    /// share their heads. The result depends on these bytes alone, so it never becomes wrong.
-    static VALID_LINES: RefCell<VecDeque<(SignatureLine, VerifierKey, String, Statement)>> =
-        const { RefCell::new(VecDeque::new()) };
-}
-
-/// Verifies a line, unless this thread has just verified the same line with the same key over the same text.
-fn verify_once(key: &VerifierKey, text: &str, line: &SignatureLine) -> Result<Statement, SignatureError> {
-    VALID_LINES.with_borrow_mut(|valid| {
-        for (known_line, known_key, known_text, statement) in valid.iter() {
-            if known_line == line && known_key == key && known_text == text {
-                return Ok(*statement);
-            }
-        }
-        let statement = key.verify(text, line)?;
-        valid.push_front((line.clone(), key.clone(), text.to_owned(), statement));
-        valid.truncate(VALID_LINES_MAX);
-        Ok(statement)
-    })
-}
-
-/// Makes this thread verify every signature of the next head. For benchmarks that check one head repeatedly.
-pub fn forget_valid_lines() {
-    VALID_LINES.with_borrow_mut(VecDeque::clear);
 }
 
 /// The valid signers of a head.
@@ -187,29 +156,5 @@ impl Signers {
         let mut times: Vec<u64> = keys.iter().filter_map(|key| self.observed.get(*key)).copied().collect();
         times.sort_unstable_by(|a, b| b.cmp(a));
         times
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::fixtures::{Organism, TIME_S};
-    use super::*;
-    use crate::note::{Algorithm, KeyName};
-    use crate::sign::SigningKey;
-
-    #[test]
-    fn a_remembered_line_counts_only_for_its_own_key_and_text() {
-        let (name, signer) = (KeyName::new("node").unwrap(), SigningKey::from_seed([1; 32]));
-        let key = VerifierKey::new(name.clone(), Algorithm::Cosignature, signer.public_key()).unwrap();
-        let [line, other] =
-            ["one\n", "two\n"].map(|it| SignatureLine::by_cosigner(name.clone(), &signer, it, TIME_S).unwrap());
-        forget_valid_lines();
-        for _ in 0..2 {
-            assert!(verify_once(&key, "one\n", &line).is_ok());
-            assert!(verify_once(&key, "two\n", &line).is_err());
-            assert!(verify_once(&key, "one\n", &other).is_err());
-            assert!(verify_once(&Organism::production().policy().logs[0], "one\n", &line).is_err());
-        }
-        assert_eq!(VALID_LINES.with_borrow(VecDeque::len), 1);
     }
 }

@@ -58,7 +58,7 @@ impl Files {
 
     fn check(&self) -> Result<(), String> {
         // Empty the cache of valid signatures, so that each check verifies them again.
-        redlatch_types::policy::forget_valid_lines();
+        redlatch_types::sign::forget_valid_signatures();
         let verdict = receipt::judge(&self.receipt, &self.policy);
         verdict.map(drop).map_err(|_| "invalid".to_owned())
     }

@@ -106,6 +106,8 @@ impl TrialBallot {
             if matches!(step, Step::Authorize(_)) {
                 return Ok(begun.elapsed());
             }
+            // Real parties are separate processes, and cannot use each other's checks.
+            redlatch_types::sign::forget_valid_signatures();
             steps.extend(self.carry_out(step, &mut verifiers, &mut coordinator)?);
         }
         Err(broken("the ballot ended without a decision"))

@@ -1,0 +1,115 @@
+//! The valid signatures that this process has checked last.
+//!
+//! One process meets the same signature several times: a leader checks a vote in the ballot, in the command and in the
+//! entry, and the receipts of concurrent decisions share their heads. Validity depends on key, message and signature
+//! alone. All three are compared byte by byte, so a remembered answer never becomes wrong.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::bytes::{PublicKey, Signature};
+
+/// Most signatures that are remembered.
+const SIGNATURES_MAX: u16 = 4_096;
+
+/// A signature of a longer message is checked each time. Records and heads sign much shorter messages.
+const MESSAGE_BYTES_MAX: usize = 512;
+
+/// The memory of this process.
+pub(super) static VALID: ValidSignatures = ValidSignatures::new();
+
+/// Signatures that have passed their check, each in the slot that its first bytes name. A signer who chooses these
+/// bytes can only cause another check.
+pub(super) struct ValidSignatures(Mutex<BTreeMap<u16, Checked>>);
+
+#[derive(PartialEq)]
+struct Checked {
+    signature: Signature,
+    key: PublicKey,
+    message: Vec<u8>,
+}
+
+impl ValidSignatures {
+    const fn new() -> ValidSignatures {
+        ValidSignatures(Mutex::new(BTreeMap::new()))
+    }
+
+    /// Runs `check`, unless exactly these bytes have passed it before. Other threads do not wait for `check`.
+    pub(super) fn check_once<E>(
+        &self,
+        key: &PublicKey,
+        message: &[u8],
+        signature: &Signature,
+        check: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
+        if message.len() > MESSAGE_BYTES_MAX {
+            return check();
+        }
+        let slot = u16::from_le_bytes([signature.0[0], signature.0[1]]) % SIGNATURES_MAX;
+        let checked = Checked { signature: *signature, key: *key, message: message.to_vec() };
+        if self.slots().get(&slot) == Some(&checked) {
+            return Ok(());
+        }
+        check()?;
+        self.slots().insert(slot, checked);
+        Ok(())
+    }
+
+    pub(super) fn clear(&self) {
+        self.slots().clear();
+    }
+
+    /// Every slot holds a valid signature at any time, so a panic of another thread does no harm.
+    fn slots(&self) -> MutexGuard<'_, BTreeMap<u16, Checked>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sign::BadSignature;
+
+    const PASSED: Result<(), BadSignature> = Ok(());
+    const KEY: PublicKey = PublicKey([1; 32]);
+    const SIGNATURE: Signature = Signature([2; 64]);
+
+    /// Whether `valid` accepts these bytes without a check.
+    fn remembers(valid: &ValidSignatures, key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
+        valid.check_once(key, message, signature, || Err(BadSignature)).is_ok()
+    }
+
+    #[test]
+    fn remembers_a_valid_signature_only_for_its_own_key_and_message() {
+        let valid = ValidSignatures::new();
+        assert_eq!(valid.check_once(&KEY, b"one", &SIGNATURE, || PASSED), Ok(()));
+        let mut in_the_same_slot = SIGNATURE;
+        in_the_same_slot.0[63] ^= 1;
+        assert!(!remembers(&valid, &KEY, b"one", &in_the_same_slot));
+        assert!(!remembers(&valid, &KEY, b"two", &SIGNATURE));
+        assert!(!remembers(&valid, &KEY, b"one\0", &SIGNATURE));
+        assert!(!remembers(&valid, &PublicKey([3; 32]), b"one", &SIGNATURE));
+        assert!(remembers(&valid, &KEY, b"one", &SIGNATURE));
+    }
+
+    #[test]
+    fn does_not_remember_a_failed_check() {
+        let valid = ValidSignatures::new();
+        assert_eq!(valid.check_once(&KEY, b"one", &SIGNATURE, || Err(BadSignature)), Err(BadSignature));
+        assert!(!remembers(&valid, &KEY, b"one", &SIGNATURE));
+    }
+
+    #[test]
+    fn bounds_the_number_and_the_size_of_signed_messages() {
+        let valid = ValidSignatures::new();
+        let long = [0; MESSAGE_BYTES_MAX + 1];
+        assert_eq!(valid.check_once(&KEY, &long, &SIGNATURE, || PASSED), Ok(()));
+        assert!(valid.slots().is_empty());
+        for number in 0..2 * SIGNATURES_MAX {
+            let mut signature = SIGNATURE;
+            signature.0[..2].copy_from_slice(&number.to_le_bytes());
+            assert_eq!(valid.check_once(&KEY, b"one", &signature, || PASSED), Ok(()));
+        }
+        assert_eq!(valid.slots().len(), usize::from(SIGNATURES_MAX));
+    }
+}
