@@ -34,6 +34,7 @@ pub mod platform;
 #[cfg(not(madsim))]
 pub mod private_memory;
 pub mod setup;
+pub mod sha256;
 pub mod short_id;
 pub mod text;
 pub mod transport;

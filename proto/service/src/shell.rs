@@ -187,6 +187,7 @@ pub fn main<S: Service>() -> std::process::ExitCode {
 /// [`Failure`], which must become the exit code.
 pub fn run<S: Service>(arguments: impl IntoIterator<Item = OsString>) -> Result<(), Failure> {
     private_memory::protect()?;
+    redlatch_base::sha256::use_ring();
     let matches = command::<S>().get_matches_from(arguments);
     let arguments =
         Arguments::from_arg_matches(&matches).map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::OnceLock;
 
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
@@ -101,23 +102,37 @@ byte_string!(
     64
 );
 
+type Sha256OfParts = fn(&[&[u8]]) -> Digest;
+
+/// The SHA-256 that the program has chosen with [`Digest::compute_with`].
+static PROGRAM_SHA256: OnceLock<Sha256OfParts> = OnceLock::new();
+
 impl Digest {
     /// All zero. Stands for "no digest" in a required field.
     pub const ZERO: Digest = Digest([0; 32]);
 
     /// SHA-256 of `bytes`.
     pub fn of(bytes: &[u8]) -> Digest {
-        Digest(Sha256::digest(bytes).into())
+        Digest::of_parts(&[bytes])
     }
 
     /// SHA-256 of the concatenation of `parts`. The caller chooses parts whose boundaries are
     /// unambiguous.
     pub fn of_parts(parts: &[&[u8]]) -> Digest {
+        if let Some(sha256) = PROGRAM_SHA256.get() {
+            return sha256(parts);
+        }
         let mut hash = Sha256::new();
         for part in parts {
             hash.update(part);
         }
         Digest(hash.finalize().into())
+    }
+
+    /// Replaces the crate sha2 by a faster library for this process. Only the first call counts.
+    #[doc(hidden)]
+    pub fn compute_with(sha256: Sha256OfParts) {
+        PROGRAM_SHA256.get_or_init(|| sha256);
     }
 }
 

@@ -295,6 +295,7 @@ fn command() -> clap::Command {
 
 fn main() -> ExitCode {
     version::set_commit(option_env!("SOURCE_COMMIT"));
+    redlatch_base::sha256::use_ring();
     if let Err(error) = private_memory::protect() {
         return exit::Failure::from(error).report();
     }
