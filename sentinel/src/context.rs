@@ -11,6 +11,9 @@
 //!
 //! The sentinel handles one input at a time, and stores each change before it answers or sends. If
 //! the store fails, the state is dropped for good and the process ends.
+//!
+//! Ballots and their decisions can pile up, and each holds the lock during a sync. So they wait in turn, and a stop
+//! waits for at most one of them.
 
 mod former_reds;
 mod memories;
@@ -224,7 +227,7 @@ impl<S: Store> SentinelContext<S> {
         let state = &mut *guard;
         let mut out = Vec::new();
         let result = update(state, self.now(), &mut out);
-        driver::run_outbox(self, out).await?;
+        driver::run_outbox(self, state.outbox.stored(), out).await?;
         Ok(result)
     }
 
@@ -236,7 +239,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// The policy that receipts must meet now.
     async fn policy(&self) -> Result<Policy, Stopping> {
-        let guard = self.state.lock().await?;
+        let guard = self.state.lock_in_turn().await?;
         Ok(guard.trust.policy().clone())
     }
 
@@ -245,7 +248,7 @@ impl<S: Store> SentinelContext<S> {
         let policy = self.policy().await?;
         let freeze = verify_freeze(text, &policy)?;
         let policy_finding = self.policy_finding(freeze.event.event()).await;
-        let mut guard = self.state.lock().await?;
+        let mut guard = self.state.lock_in_turn().await?;
         let state = &mut *guard;
         state.state_time = state.state_time.max(freeze.frozen_at);
         let fresh = VerdictIds { verdict_id: state.draw(), nonce: state.draw() };
@@ -490,7 +493,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Takes proven decisions, each an [`Event::Authorized`], and stores them with one sync.
     pub(crate) async fn handle_decisions(self: &Arc<Self>, decisions: &[&ProvenEvent]) -> Result<(), Stopping> {
-        let mut guard = self.state.lock().await?;
+        let mut guard = self.state.lock_in_turn().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
         for event in decisions {

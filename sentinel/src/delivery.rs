@@ -186,18 +186,14 @@ fn parse_head(number: u64, root: &[u8]) -> Result<Head, DeliveryError> {
 
 /// Starts a delivery in a task of its own, so that a receiver that does not answer delays no other
 /// one.
-pub(crate) fn dispatch<S: Store>(context: Arc<SentinelContext<S>>, delivery: Delivery) {
-    world::spawn(deliver(context, delivery));
+pub(crate) fn dispatch<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch, delivery: Delivery) {
+    world::spawn(deliver(context, stored, delivery));
 }
 
-async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, delivery: Delivery) {
+async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch, delivery: Delivery) {
     match delivery.to {
         Receiver::Actuator => {
             failpoint::reach("sentinel.to-actuator");
-            // If the state is gone, no answer is needed.
-            let Ok(stored) = context.stored().await else {
-                return;
-            };
             let answer = context.delivery_clients.red(&delivery.segment).await;
             context.metrics.count_delivery(ACTUATOR, CallOutcome::of(&answer));
             if let Ok(head) = answer {

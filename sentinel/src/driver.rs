@@ -20,9 +20,11 @@ use crate::delivery;
 use crate::metrics::{Cause, SILENT};
 use crate::store::{self, JudgementChange, StoredDataError};
 
-/// Carries out the effects of the outbox.
+/// Carries out the effects of the outbox. `stored` is the last RED that the actuator has acknowledged. A delivery gets
+/// it here, so that it need not wait for the state behind a ballot.
 pub(crate) async fn run_outbox<S: Store>(
     context: &Arc<SentinelContext<S>>,
+    stored: OutboxEpoch,
     effects: Vec<outbox::Effect>,
 ) -> Result<(), Stopping> {
     for effect in effects {
@@ -35,7 +37,7 @@ pub(crate) async fn run_outbox<S: Store>(
                 failpoint::reach("sentinel.persisted");
             }
             outbox::Effect::Deliver(delivery) => {
-                delivery::dispatch(Arc::clone(context), delivery);
+                delivery::dispatch(Arc::clone(context), stored, delivery);
             }
             outbox::Effect::Alarm(damage) => {
                 tracing::error!(
@@ -110,7 +112,7 @@ pub(crate) async fn raise<S: Store>(
     let mut out = Vec::new();
     let now = context.now();
     let numbers = state.outbox.handle_reds(vec![request], now, &mut out);
-    run_outbox(context, out).await?;
+    run_outbox(context, state.outbox.stored(), out).await?;
     context.news.notify_one();
     Ok(numbers.first().copied().unwrap_or_default())
 }

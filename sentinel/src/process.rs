@@ -300,6 +300,7 @@ async fn assemble<S: Store>(
     let metrics = SentinelMetrics::new(&parts.metrics, delivery_clients.targets());
     metrics.opened(generation);
     let alarm = Alarm::new("sentinel");
+    let acknowledged = outbox.stored();
     let state = SentinelState {
         judge,
         outbox,
@@ -332,7 +333,7 @@ async fn assemble<S: Store>(
         rescheduled: Notify::new(),
         news: Notify::new(),
     });
-    if driver::run_outbox(&context, effects).await.is_err() {
+    if driver::run_outbox(&context, acknowledged, effects).await.is_err() {
         return Err(StartFailure::Fatal(context.alarm.raised().await));
     }
     Ok((context, generation))

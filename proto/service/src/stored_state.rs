@@ -16,6 +16,8 @@ use crate::alarm::{Alarm, Stopping};
 #[derive(Debug)]
 pub struct StoredState<T, C> {
     state: Mutex<T>,
+    /// The queue of [`StoredState::lock_in_turn`]. Only its first task waits for `state`.
+    turn: Mutex<()>,
     panicked: AtomicBool,
     alarm: Alarm<C>,
 }
@@ -24,13 +26,14 @@ pub struct StoredState<T, C> {
 #[derive(Debug)]
 pub struct StateGuard<'a, T> {
     state: MutexGuard<'a, T>,
+    turn: Option<MutexGuard<'a, ()>>,
     panicked: &'a AtomicBool,
 }
 
 impl<T, C: Clone + Display> StoredState<T, C> {
     /// Protects `state` with the alarm that a failed write raises.
     pub fn new(state: T, alarm: Alarm<C>) -> StoredState<T, C> {
-        StoredState { state: Mutex::new(state), panicked: AtomicBool::new(false), alarm }
+        StoredState { state: Mutex::new(state), turn: Mutex::new(()), panicked: AtomicBool::new(false), alarm }
     }
 
     /// Waits for the state.
@@ -43,7 +46,19 @@ impl<T, C: Clone + Display> StoredState<T, C> {
         if self.panicked.load(Ordering::Acquire) {
             return Err(Stopping::after_panic());
         }
-        Ok(StateGuard { state, panicked: &self.panicked })
+        Ok(StateGuard { state, turn: None, panicked: &self.panicked })
+    }
+
+    /// Waits for the state, for work that may pile up. A caller of [`StoredState::lock`] waits for at most one such
+    /// task, and passes all others.
+    ///
+    /// # Errors
+    /// As [`StoredState::lock`].
+    pub async fn lock_in_turn(&self) -> Result<StateGuard<'_, T>, Stopping> {
+        let turn = self.turn.lock().await;
+        let mut guard = self.lock().await?;
+        guard.turn = Some(turn);
+        Ok(guard)
     }
 }
 
@@ -84,6 +99,18 @@ mod tests {
         assert_eq!(block_on(state.lock()).map(|it| *it), Ok(7));
         let failed = alarm.stop("the disk is full");
         assert_eq!(block_on(state.lock()).map(|it| *it), Err(failed));
+    }
+
+    #[test]
+    fn a_plain_lock_passes_all_tasks_that_wait_in_turn() {
+        let served = StoredState::new(Vec::new(), Alarm::<&str>::new("sentinel"));
+        let first = block_on(served.lock_in_turn()).expect("usable");
+        let ballot = async || served.lock_in_turn().await.expect("usable").push("ballot");
+        let stop = async { served.lock().await.expect("usable").push("stop") };
+        let release = async move { drop(first) };
+        // `join!` polls in this order, so the stop arrives last.
+        block_on(async { futures::join!(ballot(), ballot(), ballot(), stop, release) });
+        assert_eq!(*block_on(served.lock()).expect("usable"), ["stop", "ballot", "ballot", "ballot"]);
     }
 
     #[test]
