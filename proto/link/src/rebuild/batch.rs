@@ -12,6 +12,8 @@ use super::{BuildError, Commit, Rebuild};
 const BATCH_COMMITS_MIN: usize = 4;
 /// Most bytes of commits that one call reads.
 const READ_BYTES_MAX: usize = 16 << 20;
+/// Most trees that one round guesses. Each guess repeats the work of all earlier commits of its round.
+const GUESSES_MAX: usize = 32;
 /// `git fast-import` needs the name of a ref. It never creates this one.
 const IMPORT_REF: &str = "refs/redlatch/import";
 
@@ -80,6 +82,9 @@ impl Rebuild<'_> {
         let mut round_size = picks.len();
         while trees.len() <= picks.len() {
             let done = trees.len() - 1;
+            if candidate_trees.is_none() {
+                round_size = round_size.min(GUESSES_MAX);
+            }
             let round = &picks[done..picks.len().min(done + round_size)];
             let mut starts = match candidate_trees.take() {
                 Some(guesses) => guesses,
