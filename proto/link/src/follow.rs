@@ -502,6 +502,7 @@ impl Follower {
 
     /// Calls the nodes of the roster in force from now on.
     fn call_nodes_in_force(&mut self) {
+        self.end_watch = None;
         match Nodes::of_roster(&self.dialer, &self.trust.in_force().roster, &self.addresses) {
             Ok(nodes) => (self.reader, self.nodes) = (nodes.with_own_preference(), nodes),
             // No node of the new roster has an address here. The previous nodes may still answer.

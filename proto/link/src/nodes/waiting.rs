@@ -42,7 +42,7 @@ pub fn allowed_wait<Q>(request: &Request<Q>) -> Duration {
     Duration::from_millis(milliseconds.unwrap_or_default()).min(WAIT_MAX)
 }
 
-/// Watches the end of the journal on every node, so one node that hangs or lies cannot hide a new leaf. The watch ends
+/// Watches the end of the journal on every node, so one silent node cannot keep a reader from polling. The watch ends
 /// at the first leaf, or when a stream fails.
 pub(crate) struct EndWatch {
     position: u64,
