@@ -540,6 +540,7 @@ mod tests {
             candidates: vec![redlatch_types::Bytes(vec![1; 20])],
             objects: Digest::of(&[]),
             evidence: Vec::new(),
+            made_at: 0,
         };
         let statement = redlatch_types::Envelope::seal(scope, &key(61), &statement).to_canonical();
         let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();

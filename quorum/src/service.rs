@@ -306,7 +306,7 @@ impl<S: Store> Verifier for VerifierService<S> {
     async fn prefetch(&self, request: Request<v1::PrefetchRequest>) -> Result<Response<v1::PrefetchResponse>, Status> {
         check_role(&request, Call::Prefetch)?;
         let mut hint = request.into_inner();
-        let pack = hint.pack.take().and_then(SignedPack::open);
+        let pack = hint.pack.take().and_then(SignedPack::open).filter(|it| it.is_fresh(world::now_unix_ms()));
         let landing = upcoming(hint);
         let landing = landing.ok_or_else(|| NoAnswer::Invalid.status("the repository or a digest is malformed"))?;
         self.0.signer.prefetch(landing, pack).await;

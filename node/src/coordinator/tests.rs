@@ -302,6 +302,7 @@ fn forwards_only_a_pack_that_a_gate_has_signed() {
         candidates: vec![land.new.clone()],
         objects: Digest::of(&[]),
         evidence: Vec::new(),
+        made_at: 0,
     };
     for (signer, expected) in [(GATE, Some(land.new.0)), (AGENT, None), (ROOT, None)] {
         let statement = Envelope::seal(world.scope(), &key(signer), &statement).to_canonical();

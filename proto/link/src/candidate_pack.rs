@@ -9,6 +9,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_proto::v1;
+use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::records::{ActorKind, ClientIdentityV1};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, OrganismId, PublicKey, Record, Signed};
 
@@ -22,9 +23,11 @@ pub const FILE_BYTES_MAX: usize = 64 << 10;
 const CANDIDATES_MAX: usize = 2;
 /// Largest signed statement, in bytes.
 const STATEMENT_BYTES_MAX: usize = 4 << 10;
+/// How long a statement counts. A gate keeps the refs of a landing much longer, but not for ever.
+const STATEMENT_AGE_MAX_MS: u64 = 10 * MINUTE_MS;
 
 /// A git gate states that its repository has these evidence files under their refs. If the git pack is not empty, it
-/// states the same for the candidates. The statement is true in every epoch of the organism, so its scope has epoch 0.
+/// states the same for the candidates. It does not depend on the rules of the organism, so its scope has epoch 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PackStatementV1 {
@@ -40,6 +43,9 @@ pub struct PackStatementV1 {
     /// SHA-256 of each evidence file.
     #[n(3)]
     pub evidence: Vec<Digest>,
+    /// The gate's time, in milliseconds since 1970.
+    #[n(4)]
+    pub made_at: u64,
 }
 
 impl Record for PackStatementV1 {
@@ -83,6 +89,11 @@ impl SignedPack {
             && subject.scopes.contains(&self.statement().repository)
     }
 
+    /// Whether the gate has made the pack lately. A node could otherwise repeat a pack whose refs the gate has deleted.
+    pub fn is_fresh(&self, now_ms: u64) -> bool {
+        self.statement().made_at.abs_diff(now_ms) <= STATEMENT_AGE_MAX_MS
+    }
+
     /// The key that has signed the statement.
     pub fn key(&self) -> &PublicKey {
         self.statement.key()
@@ -111,6 +122,7 @@ mod tests {
 
     use super::*;
 
+    const MADE_AT: u64 = 60 * MINUTE_MS;
     const ORGANISM: OrganismId = OrganismId(Digest([1; 32]));
 
     fn key(seed: u8) -> SigningKey {
@@ -123,6 +135,7 @@ mod tests {
             candidates: vec![Bytes(vec![1; 20])],
             objects: Digest::of(&objects),
             evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
+            made_at: MADE_AT,
         };
         let scope = Scope { organism_id: ORGANISM, organism_epoch: 0 };
         v1::CandidatePack { statement: Envelope::seal(scope, &key(1), &statement).to_canonical(), objects, evidence }
@@ -147,6 +160,14 @@ mod tests {
         for (number, other) in others.into_iter().enumerate() {
             assert!(SignedPack::open(other).is_none(), "{number}");
         }
+    }
+
+    #[test]
+    fn a_pack_is_fresh_only_near_its_time() {
+        let pack = SignedPack::open(pack(vec![1], Vec::new())).unwrap();
+        assert!(pack.is_fresh(MADE_AT + STATEMENT_AGE_MAX_MS));
+        assert!(!pack.is_fresh(MADE_AT + STATEMENT_AGE_MAX_MS + 1));
+        assert!(!pack.is_fresh(MADE_AT - STATEMENT_AGE_MAX_MS - 1));
     }
 
     #[test]

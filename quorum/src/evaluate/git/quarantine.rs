@@ -332,7 +332,8 @@ impl Quarantine {
         };
         *has_tried = true;
         let git = self.git(head.format()).await?;
-        self.run_fetch(&git, vec![format!("+HEAD:{HISTORY}")], EARLY_CONNECTION).await
+        let fetch = self.run_fetch(&git, vec![format!("+HEAD:{HISTORY}")], EARLY_CONNECTION);
+        world::timeout(FIRST_FETCH_TIME, fetch).await.map_err(|_| GitFault::Unreadable("fetch"))?
     }
 
     /// A fetch that borrows nothing, so that it can outlive its ballot.

@@ -5,7 +5,9 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use redlatch_base::world;
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_types::Digest;
 
@@ -15,6 +17,8 @@ use super::{CANDIDATES, EVIDENCE, LandingRefs, Quarantine, has_packs};
 
 /// Most evidence files in memory. Each has at most 64 KiB.
 const FILES_KEPT: usize = 64;
+/// Ballots wait while git checks a pack, and a small pack can contain huge objects. A fetch then brings those.
+const INDEX_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The latest evidence files from packs. A ballot fetches an older file again.
 #[derive(Default)]
@@ -99,7 +103,8 @@ async fn index(git: &Git, pack: &SignedPack) -> Result<(), GitFault> {
         return Err(GitFault::Unreadable("index-pack"));
     }
     let arguments = ["index-pack", "--stdin", "--strict", "--no-rev-index", &name];
-    let indexed = git.run_with_input("index-pack", &arguments, pack.objects()).await;
+    let indexed = world::timeout(INDEX_TIMEOUT, git.run_with_input("index-pack", &arguments, pack.objects())).await;
+    let indexed = indexed.unwrap_or(Err(GitFault::Unreadable("index-pack")));
     if indexed.is_err() {
         for path in [path.with_extension("idx"), path] {
             // Git may have failed before it created the file.

@@ -28,6 +28,7 @@ fn signed(commit: &str, objects: Vec<u8>, evidence: &[&[u8]]) -> SignedPack {
         candidates: vec![Bytes(hex::decode(commit).expect("hex"))],
         objects: Digest::of(&objects),
         evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
+        made_at: 0,
     };
     let statement = Envelope::seal(scope(), &key(7), &statement).to_canonical();
     let evidence = evidence.iter().map(|it| it.to_vec()).collect();

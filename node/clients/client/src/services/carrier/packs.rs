@@ -56,10 +56,10 @@ impl PackSender {
         let scope = Scope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
         let pack = v1::CandidatePack { statement: signer.seal(scope, &statement).to_canonical(), ..pack };
         let answer = client.nodes.support(Support::Pack(pack), TIMEOUT).await;
-        *self.sent() = match answer {
-            Ok(_) => Sent { last: Some(contents), failed_at: None },
-            Err(_) => Sent { last: None, failed_at: Some(Monotonic::now()) },
-        };
+        let mut sent = self.sent();
+        // One failure after a success does not mean that the leader is of an earlier release.
+        let failed_at = (answer.is_err() && sent.last.is_none()).then(Monotonic::now);
+        *sent = Sent { last: answer.is_ok().then_some(contents), failed_at };
     }
 
     fn is_due(&self, contents: &PackContents) -> bool {
@@ -82,6 +82,7 @@ async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStat
         candidates: contents.candidates.clone(),
         objects: Digest::of(&objects),
         evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
+        made_at: world::now_unix_ms(),
     };
     (statement, v1::CandidatePack { statement: Vec::new(), objects, evidence })
 }
