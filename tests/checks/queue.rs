@@ -108,6 +108,24 @@ fn requests_land_in_order_and_only_the_faulty_ones_leave() {
     persons_approve_a_change_once(&organism, &clone);
 }
 
+#[test]
+fn a_verifier_gets_a_small_change_in_the_pack_of_the_gate() {
+    let (organism, clone) = checked_organism("packs", &[]);
+    let _runner = Runner::start(&organism, "runner", "one");
+    let _service = organism.watch();
+    let packs = organism.organism_folder().join("verifiers/v1/data/quarantine/sha1.git/objects/pack");
+    // Git names a fetched pack by its SHA-1, and the verifier names a gate's pack by its SHA-256.
+    let is_from_gate = |pack: std::fs::DirEntry| pack.file_name().len() == "pack-.pack".len() + 64;
+    let mut landings = 0;
+    // A landing may fall back to a fetch, for example before the verifier has the history.
+    eventually("a pack of the gate", 5 * STEP_TIMEOUT, || {
+        landings += 1;
+        until(&clone, &detach(&clone, "--rebase", &format!("file-{landings}"), ""), "landed");
+        clone.git("fetch -q");
+        std::fs::read_dir(&packs).expect("a clone").flatten().any(is_from_gate).then_some(())
+    });
+}
+
 fn a_repeat_says_why_it_cannot_land(organism: &Organism, clone: &Checkout, requests: [&str; 4]) {
     let [ancestor, squashed, conflicting, failing] =
         requests.map(|it| clone.json("agent", &format!("queue show {it}")));
