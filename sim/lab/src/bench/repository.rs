@@ -107,7 +107,7 @@ pub(super) async fn large_row(common: &Common) -> Result<ComparedRow, Failure> {
     let mut project = Project::start(Content::SmallFiles(MANY_FILES), common).await?;
     // The verifiers fetch the repository for this landing.
     project.land_and_push().await?;
-    let times = Times::of(SLOW_ROUNDS, async || project.land_checked_and_check_out().await).await?;
+    let [times, _] = Times::of_each(SLOW_ROUNDS, async || project.land_checked_and_check_out().await).await?;
     let git = (times.git, "git push and git worktree add");
     Ok(row("landing with an empty check, 50,000 files, p50", " ms", times.own, git, Target::AtMost(1.0)))
 }
@@ -127,8 +127,7 @@ async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failur
 /// The times of a landing, and the rows of landing and check.
 async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<ComparedRow>), Failure> {
     let landing = Times::of(rounds, async || project.land_and_push().await).await?;
-    let checked = Times::of(rounds, async || project.land_checked_and_check_out().await).await?;
-    let check = Times::of(rounds, async || project.check_and_check_out().await).await?;
+    let [checked, check] = Times::of_each(rounds, async || project.land_checked_and_check_out().await).await?;
     let rows = vec![
         row("landing with a ready receipt, p50", " ms", landing.own, (landing.git, "git push"), Target::AtMost(5.0)),
         row(
@@ -148,13 +147,24 @@ impl Times {
         rounds: u16,
         mut round: impl AsyncFnMut() -> Result<(Duration, Duration), Failure>,
     ) -> Result<Times, Failure> {
+        let [times] = Times::of_each(rounds, async || round().await.map(|it| [it])).await?;
+        Ok(times)
+    }
+
+    /// Like [`Times::of`], for a round that measures several pairs.
+    async fn of_each<const PAIRS: usize>(
+        rounds: u16,
+        mut round: impl AsyncFnMut() -> Result<[(Duration, Duration); PAIRS], Failure>,
+    ) -> Result<[Times; PAIRS], Failure> {
         // The first round only fills the caches.
         round().await?;
         let mut times = Vec::new();
         for _ in 0..rounds {
             times.push(round().await?);
         }
-        let (own, git) = times.into_iter().unzip();
-        Ok(Times { own: ms(median(own)), git: ms(median(git)) })
+        Ok(std::array::from_fn(|pair| {
+            let (own, git) = times.iter().map(|it| it[pair]).unzip();
+            Times { own: ms(median(own)), git: ms(median(git)) }
+        }))
     }
 }

@@ -16,7 +16,7 @@ use redlatch_types::records::{CheckV1, GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
 use tokio::process::{Child, Command};
 
-use crate::bench::decide::candidate::{commit_file, redlatch, run};
+use crate::bench::decide::candidate::{commit_file, commits, redlatch, run};
 use crate::bench::log;
 use crate::bench::organism::Organism;
 
@@ -74,8 +74,12 @@ impl Project {
         clone_gated(folder, &["clone"])?;
         clone_gated(folder, &["plain.git", "--bare", "-c", "core.fsync=committed,reference"])?;
 
+        // Each landing puts its own commit into this receipt, so a tiny repository saves a large checkout.
+        let tiny = folder.join("tiny");
+        file::create_private_folder(&tiny)?;
+        commits(&tiny)?;
         let mut attest = redlatch(folder, &["gate", "attest", "--repo", ".", "--commit", "HEAD"])?;
-        attest.args(["--command", "ls", "--out", "../receipt"]).current_dir(&clone);
+        attest.args(["--command", "ls", "--out", "../receipt"]).current_dir(&tiny);
         run("redlatch gate attest", attest).await?;
         let envelope = Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
         Ok(Project {
@@ -102,15 +106,12 @@ impl Project {
         Ok((self.land().await?, self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
     }
 
-    /// The times of a landing with the empty check, and of a push and a work tree for the same commit together.
-    pub(super) async fn land_checked_and_check_out(&mut self) -> Result<(Duration, Duration), Failure> {
-        let [landing, _, work_tree] = self.land_checked().await?;
-        Ok((landing, work_tree + self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
-    }
-
-    /// The times of the runner for a new commit, and of a work tree for the same commit.
-    pub(super) async fn check_and_check_out(&mut self) -> Result<(Duration, Duration), Failure> {
-        self.land_checked().await.map(|[_, check, work_tree]| (check, work_tree))
+    /// Two pairs of times for one new commit. The first has its landing with the empty check, and a push and a work tree
+    /// together. The second has the runner's check, and that work tree.
+    pub(super) async fn land_checked_and_check_out(&mut self) -> Result<[(Duration, Duration); 2], Failure> {
+        let [landing, check, work_tree] = self.land_checked().await?;
+        let push = self.time_git(&["push", "-q", "../plain.git", "main"]).await?;
+        Ok([(landing, work_tree + push), (check, work_tree)])
     }
 
     /// The times of `land --rebase` with the empty check, and of `git rebase`, for the same new commits.
