@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # Measures the binaries that the packages contain, on this machine. `make bench` runs this file.
 #
-#   deploy/bench.sh                 the median of three runs beside etcd, and then the landing queue
-#   deploy/bench.sh --only PART     one run of one part: landings, large, rebase, appends, decisions, red, order,
-#                                   processor or idle
+#   deploy/bench.sh                 every part, each with the median of three runs
+#   deploy/bench.sh --only PART     one run of one part; `redlatch bench --help` lists the parts
 #   deploy/bench.sh --record        writes the median to docs/measured/beside-etcd.json and docs/measured/beside-etcd.svg
 #   deploy/bench.sh OPTION...       other options go to `redlatch bench`
 #
@@ -77,17 +76,24 @@ fi
 cd "$CARGO_TARGET_DIR/release"
 if [ $# -eq 0 ]; then
     "$tool" "${beside[@]}" --median
-    "$tool" bench queue
     exit
 elif [ "$1" = --only ]; then
     "$tool" "${beside[@]}" "$@"
     exit
 fi
 record="$REDLATCH_ROOT/docs/measured/beside-etcd.json"
-commit="$(git -C "$REDLATCH_ROOT" describe --always --dirty --abbrev=12)"
 mkdir -p "$(dirname "$record")"
-result="$("$tool" -o json "${beside[@]}" --median --chart "${record%.json}.svg")"
+# After a failed part or an interruption, the answer still has the finished parts.
+code=0
+trap : INT
+result="$("$tool" -o json "${beside[@]}" --median --chart "${record%.json}.svg")" || code=$?
+if [[ "$result" != *'"rows":['* ]]; then
+    echo "bench: no part has finished, so the record stays as it was" >&2
+    exit $((code ? code : 1))
+fi
 # One line for each row and each run.
-printf '{"commit":"%s","result":%s}\n' "$commit" "$result" | sed 's/\([[,]\){/\1\n  {/g' >"$record.new"
+printf '{"commit":"%s","result":%s}\n' "${SOURCE_COMMIT:-unknown}" "$result" | sed 's/\([[,]\){/\1\n  {/g' >"$record.new"
 mv "$record.new" "$record"
 echo "bench: recorded in ${record#"$REDLATCH_ROOT"/}; next: docs/reference/performance.md#recording"
+[ "$code" = 0 ] || echo "bench: the record lacks the parts that did not finish" >&2
+exit "$code"

@@ -1,15 +1,14 @@
 //! `redlatch bench --beside etcd`: puts the same load on redlatch and on etcd, and compares redlatch with its targets.
 //!
 //! ```text
-//!   landings and checks beside git ─▶ with 50,000 files ─▶ a long rebase
+//!   for each part: run ─▶ run ─▶ run ─▶ the median of each row
+//!
 //!   an own organism, verifiers, sentinel and actuator paused ─┐   for 1, 64 and 256 clients:
 //!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
-//!   the same with all nine processes awake ─▶ decisions ─▶ REDs ─▶ leaders killed
-//!   an order beside ballots ─▶ processor time and memory, beside an earlier build
 //! ```
 //!
-//! The two systems take turns, because the speed of a disk changes within minutes. What takes longer than all of this
-//! has a row with the command that measures it. Each of several runs has new processes and new data.
+//! The two systems take turns, because the speed of a disk changes within minutes. Each run of a part has new processes
+//! and new data. The answer keeps the finished parts if another part fails, or if the user stops the command.
 
 mod ballots;
 mod costs;
@@ -32,8 +31,8 @@ use redlatch_terminal::{Common, Done, output};
 
 use super::etcd::{self, Etcd};
 use super::load::{self, Load, Operation};
-use super::organism::Organism;
-use super::{append, decide, recovery, repository};
+use super::organism::{Organism, until_stopped};
+use super::{append, decide, queue, recovery, repository};
 use rows::{Target, row};
 
 /// Numbers of clients with which both systems are measured.
@@ -59,6 +58,8 @@ const TURNS: [&str; 4] = [REDLATCH, ETCD, ETCD, REDLATCH];
 const TURN: Load = Load { clients: 1, rate: None, seconds: 4, warmup: 1 };
 /// Runs with `--median`.
 const MEDIAN_RUNS: usize = 3;
+/// A part is given up after this many failed runs.
+const FAILURES_MAX: usize = 2;
 
 /// A system to compare with.
 #[derive(Clone, Copy, ValueEnum)]
@@ -73,7 +74,7 @@ pub(super) struct Options {
     /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
     #[arg(long, value_name = "PATH", requires = "beside")]
     source: Option<PathBuf>,
-    /// With --beside: measure only these parts. Each takes one or two minutes.
+    /// With --beside: measure only these parts. Most take one or two minutes.
     #[arg(long, value_name = "PART", value_enum, value_delimiter = ',', requires = "beside")]
     only: Vec<Part>,
     /// With --beside: folder with the programs of an earlier build. The same run measures their processor time and
@@ -88,27 +89,41 @@ pub(super) struct Options {
     chart: Option<PathBuf>,
 }
 
-/// A part of a run.
+/// A part of the benchmark, in the order of the measurement.
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Part {
     /// Landings and checks beside git.
     Landings,
-    /// Landings with an empty check, in a repository with 50,000 files.
-    Large,
     /// The landing of a rebase of 1,000 commits, beside git.
     Rebase,
+    /// Eight agents that land on one branch at once. It has one run, also with --median.
+    Queue,
     /// Appends beside etcd, while only the journal works.
     Appends,
-    /// Decisions of the verifiers.
-    Decisions,
-    /// REDs on an idle, a saturated and a half loaded journal.
-    Red,
     /// An officer's order while 32 ballots wait at the sentinel.
     Order,
+    /// REDs on an idle, a saturated and a half loaded journal.
+    Red,
     /// Processor time of a decision, and the peak memory of the services.
     Processor,
     /// Processor time of the services without work.
     Idle,
+    /// Decisions of the verifiers.
+    Decisions,
+    /// The next commit after the leader was killed.
+    Recovery,
+    /// Landings with an empty check, in a repository with 50,000 files.
+    // This part is last, because some disks need minutes to delete its files.
+    Large,
+}
+
+/// The rows of a part, and the turns of both systems if it has any.
+type Figures = (Vec<ComparedRow>, Vec<ComparedRun>);
+
+impl Part {
+    fn name(self) -> String {
+        self.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
+    }
 }
 
 impl Options {
@@ -119,6 +134,11 @@ impl Options {
     fn has_all(&self) -> bool {
         self.only.is_empty()
     }
+
+    /// The queue's times are mostly those of a check that sleeps, so one run is enough.
+    fn runs(&self, part: Part) -> usize {
+        if self.median && part != Part::Queue { MEDIAN_RUNS } else { 1 }
+    }
 }
 
 pub(super) async fn run(options: &Options, common: &Common) -> Done {
@@ -127,31 +147,30 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
     }
     // Check the file first, because the measurement takes minutes.
     let chart = options.chart.as_deref().map(output::destination).transpose()?;
-    let comparison = compare(options, common).await?;
+    let earlier = options.earlier.as_deref().map(costs::earlier_tool).transpose()?;
+    let mut comparison = empty_comparison(options).await?;
+    let ended = until_stopped(measure_parts(options, earlier.as_deref(), common, &mut comparison)).await;
+    if comparison.rows.is_empty() {
+        return ended;
+    }
     output::print(common.output, &comparison, rows::text)?;
-    if let Some(chart) = chart {
+    if let Some(chart) = chart.filter(|_| !comparison.runs.is_empty()) {
         chart.write(rows::chart(&comparison).as_bytes(), Access::Public)?;
     }
-    Ok(0)
+    // With `-o json`, a returned failure would print a second object.
+    ended.or_else(|failure| {
+        output::note(&format!("error: {}. The answer has only the finished parts", failure.text));
+        Ok(failure.code as u8)
+    })
 }
 
-async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failure> {
+/// The circumstances of the measurement, without rows.
+async fn empty_comparison(options: &Options) -> Result<Comparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
-    let earlier = options.earlier.as_deref().map(costs::earlier_tool).transpose()?;
     let version = match etcd::version().await {
         Err(_) if !options.has(Part::Appends) => "(not needed)".to_owned(),
         version => version?,
     };
-    let mut tables = Vec::new();
-    let mut runs = Vec::new();
-    for number in 1..=if options.median { MEDIAN_RUNS } else { 1 } {
-        let begun = Monotonic::now();
-        let (rows, turns) = run_once(options, earlier.as_deref(), common).await?;
-        output::note(&format!("run {number} took {} s", begun.elapsed().as_secs()));
-        tables.push(rows);
-        runs.extend(turns);
-    }
-    let rows = rows::medians(tables);
     let now = output::time(world::now_unix_ms());
     let profile = match env!("BASE_PROFILE") {
         _ if cfg!(debug_assertions) => "dev",
@@ -164,80 +183,110 @@ async fn compare(options: &Options, common: &Common) -> Result<Comparison, Failu
         profile: profile.to_owned(),
         beside: format!("{ETCD} {version}"),
         machine,
-        rows,
-        runs,
+        rows: Vec::new(),
+        runs: Vec::new(),
     })
 }
 
-/// The rows of one run, and the turns of both systems.
-async fn run_once(
+/// Adds each finished part to `comparison`. Continues after a failed part, and returns the first failure.
+async fn measure_parts(
     options: &Options,
     earlier: Option<&Path>,
     common: &Common,
-) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
-    let mut rows = Vec::new();
-    let mut turns = Vec::new();
-    if options.has(Part::Landings) {
-        rows = repository::rows(options.source.as_deref(), common).await?;
+    comparison: &mut Comparison,
+) -> Done {
+    let mut ended = Ok(0);
+    for &part in Part::value_variants().iter().filter(|it| options.has(**it)) {
+        let name = part.name();
+        match median_of(&name, options.runs(part), async || measure_part(part, options, earlier, common).await).await {
+            Ok((rows, turns)) => {
+                comparison.rows.extend(rows);
+                comparison.runs.extend(turns);
+            }
+            Err(failure) => {
+                let text = format!("the part {name} failed: {}", failure.text);
+                ended = ended.and(Err(Failure { text, ..failure }));
+            }
+        }
     }
-    if options.has(Part::Large) {
-        rows.push(repository::large_row(common).await?);
-    }
-    if options.has(Part::Rebase) {
-        rows.push(repository::rebase_row(common).await?);
-    }
-    if [Part::Appends, Part::Decisions, Part::Red].into_iter().any(|it| options.has(it)) {
-        let (more_rows, more_turns) = measure_journal(options, common).await?;
-        rows.extend(more_rows);
-        turns = more_turns;
-    }
-    if options.has(Part::Order) {
-        rows.extend(ballots::rows(common).await?);
-    }
-    if options.has(Part::Processor) {
-        rows.extend(costs::decision_rows(earlier).await?);
-    }
-    if options.has(Part::Idle) {
-        rows.push(costs::idle_row(earlier).await?);
-    }
-    if options.has_all() {
-        rows.extend(rows::of_other_commands());
-    }
-    Ok((rows, turns))
+    ended
 }
 
-/// The parts that share one organism.
-async fn measure_journal(options: &Options, common: &Common) -> Result<(Vec<ComparedRow>, Vec<ComparedRun>), Failure> {
-    let mut rows = Vec::new();
-    let mut turns = Vec::new();
+/// The median of `runs` runs. Shows each run on standard error as soon as it ends, and repeats a failed run.
+async fn median_of(
+    name: &str,
+    runs: usize,
+    mut run_once: impl AsyncFnMut() -> Result<Figures, Failure>,
+) -> Result<Figures, Failure> {
+    let mut tables = Vec::new();
+    let mut all_turns = Vec::new();
+    let mut failures = 0;
+    while tables.len() < runs {
+        let title = format!("{name}, run {} of {runs}", tables.len() + 1);
+        let begun = Monotonic::now();
+        let outcome = run_once().await;
+        let seconds = begun.elapsed().as_secs();
+        match outcome {
+            Ok((rows, turns)) => {
+                output::note(&format!("{title}, took {seconds} s\n{}", rows::table(&rows)));
+                tables.push(rows);
+                all_turns.extend(turns);
+            }
+            Err(failure) => {
+                output::note(&format!("{title}, failed after {seconds} s: {}", failure.text));
+                failures += 1;
+                if failures == FAILURES_MAX {
+                    return Err(failure);
+                }
+            }
+        }
+    }
+    Ok((rows::medians(tables), all_turns))
+}
+
+/// One run of a part.
+async fn measure_part(
+    part: Part,
+    options: &Options,
+    earlier: Option<&Path>,
+    common: &Common,
+) -> Result<Figures, Failure> {
+    let rows = match part {
+        Part::Landings => repository::rows(options.source.as_deref(), common).await?,
+        Part::Large => vec![repository::large_row(common).await?],
+        Part::Rebase => vec![repository::rebase_row(common).await?],
+        Part::Queue => queue::rows(common).await?,
+        Part::Appends => return appends(options, common).await,
+        Part::Order => ballots::rows(common).await?,
+        Part::Red => stop::rows(common).await?,
+        Part::Processor => costs::decision_rows(earlier).await?.into(),
+        Part::Idle => vec![costs::idle_row(earlier).await?],
+        Part::Decisions => {
+            let organism = Organism::start().await?;
+            let own = organism.common(common);
+            vec![decision_latency(&own).await?, decision_throughput(&own).await?]
+        }
+        Part::Recovery => vec![next_commit(&mut Organism::start().await?, common).await?],
+    };
+    Ok((rows, Vec::new()))
+}
+
+/// Appends beside etcd. The whole benchmark measures them again with all processes awake.
+async fn appends(options: &Options, common: &Common) -> Result<Figures, Failure> {
     let mut organism = Organism::start().await?;
     let own = organism.common(common);
-    if options.has(Part::Appends) {
-        let etcd = Etcd::start(&organism).await?;
-        organism.pause(&PARTIES);
-        let all_awake = false;
-        turns = take_turns(&organism, &etcd, &own, all_awake).await?;
-        organism.resume(&PARTIES);
-        if options.only != [Part::Appends] {
-            organism.until_ready().await?;
-            until_witnessed(&own).await?;
-        }
-        if options.has_all() {
-            let all_awake = true;
-            turns.extend(take_turns(&organism, &etcd, &own, all_awake).await?);
-        }
-        rows.extend(rows::beside_etcd(&turns));
-        rows.push(rows::peak_memory("appends", &organism.pids()));
-    }
-    if options.has(Part::Decisions) {
-        rows.extend([decision_latency(&own).await?, decision_throughput(&own).await?]);
-    }
-    if options.has(Part::Red) {
-        rows.extend(stop::rows(&organism, &own).await?);
-    }
+    let etcd = Etcd::start(&organism).await?;
+    organism.pause(&PARTIES);
+    let all_awake = false;
+    let mut turns = take_turns(&organism, &etcd, &own, all_awake).await?;
+    organism.resume(&PARTIES);
     if options.has_all() {
-        rows.push(next_commit(&mut organism, common).await?);
+        organism.until_ready().await?;
+        let all_awake = true;
+        turns.extend(take_turns(&organism, &etcd, &own, all_awake).await?);
     }
+    let mut rows = rows::beside_etcd(&turns);
+    rows.push(rows::peak_memory("appends", &organism.pids()));
     Ok((rows, turns))
 }
 
@@ -361,4 +410,26 @@ async fn next_commit(organism: &mut Organism, common: &Common) -> Result<Compare
         (allowed_ms, "lease and longest election timeout"),
         Target::AtMost(1.2),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The ratios of three runs. Each run has the next of these values, and fails at `None`.
+    async fn ratios(values: &[Option<f64>]) -> Result<Vec<f64>, Failure> {
+        let mut values = values.iter().copied();
+        let run_once = async || -> Result<Figures, Failure> {
+            let value = values.next().expect("no further run").ok_or_else(|| Failure::new(ExitCode::Error, "lost"))?;
+            Ok((vec![row("time", "", value, (1.0, "idle"), Target::Open)], Vec::new()))
+        };
+        let (mut rows, _) = median_of("part", MEDIAN_RUNS, run_once).await?;
+        Ok(rows.remove(0).ratios)
+    }
+
+    #[tokio::test]
+    async fn repeats_one_failed_run_and_gives_up_after_a_second() {
+        assert_eq!(ratios(&[Some(3.0), None, Some(1.0), Some(2.0)]).await, Ok(vec![1.0, 2.0, 3.0]));
+        assert!(ratios(&[None, Some(1.0), None]).await.is_err());
+    }
 }

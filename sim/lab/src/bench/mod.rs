@@ -92,7 +92,7 @@ pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     };
     match (&arguments.command, arguments.beside) {
         (Some(command), None) => until_stopped(measure(command, common)).await,
-        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(&arguments.comparison, common)).await,
+        (None, Some(beside::System::Etcd)) => beside::run(&arguments.comparison, common).await,
         (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
         (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
     }

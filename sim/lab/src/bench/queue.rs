@@ -32,6 +32,10 @@ use super::organism::Organism;
 use super::repository::project::{self, CHECK_RECORD, Content, REPOSITORY, failed};
 
 const AGENTS: &[&str] = &["agent", "agent-2", "agent-3", "agent-4", "agent-5", "agent-6", "agent-7", "agent-8"];
+/// How long the check sleeps by default.
+const SLEEP_SECONDS: u16 = 10;
+/// The round with which the others are compared.
+const BASELINE: &str = "one landing";
 /// Files of the repository.
 const FILES: u32 = 10;
 /// Pause between two looks of the person at the queue.
@@ -44,7 +48,7 @@ pub(super) struct Queue {
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=8))]
     agents: u8,
     /// How long the check sleeps.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u16).range(..=600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = SLEEP_SECONDS, value_parser = clap::value_parser!(u16).range(..=600))]
     check_seconds: u16,
 }
 
@@ -64,11 +68,24 @@ struct Team {
 }
 
 pub(super) async fn run(arguments: &Queue, common: &Common) -> Done {
+    let rows = all_rows(arguments, common).await?;
+    output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
+    Ok(0)
+}
+
+/// The rows of eight agents for `--beside`. Leaves out the baseline's own rows, and approvals where no person decides.
+pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    let mut rows = all_rows(&Queue { agents: 8, check_seconds: SLEEP_SECONDS }, common).await?;
+    rows.retain(|it| !it.measure.starts_with(BASELINE) && (it.ratio.is_some() || !it.target.is_empty()));
+    Ok(rows)
+}
+
+async fn all_rows(arguments: &Queue, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
     let agents = &AGENTS[..arguments.agents.into()];
     let team = Team::start(agents, arguments.check_seconds, common).await?;
     team.land("a first landing, which does not count", &agents[..1]).await?;
-    let one = team.land("one landing", &agents[..1]).await?;
-    let mut rows = Vec::from(one.rows("one landing", 1, &one, [Target::Open; 3]));
+    let one = team.land(BASELINE, &agents[..1]).await?;
+    let mut rows = Vec::from(one.rows(BASELINE, 1, &one, [Target::Open; 3]));
     let mut measure = async |how: &str, targets: [Target; 3]| {
         let title = format!("{} landings, {how}", agents.len());
         rows.extend(team.land(&title, agents).await?.rows(&title, arguments.agents, &one, targets));
@@ -80,15 +97,14 @@ pub(super) async fn run(arguments: &Queue, common: &Common) -> Done {
     measure("queue", [Target::AtMost(2.0), Target::AtMost(1.25), Target::Open]).await?;
     team.let_persons_decide().await?;
     measure("queue with persons", [Target::Open, Target::Open, Target::AtMost(1.0)]).await?;
-    output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
-    Ok(0)
+    Ok(rows)
 }
 
 impl Cost {
     fn rows(&self, title: &str, landings: u8, one: &Cost, [time, runs, approvals]: [Target; 3]) -> [ComparedRow; 3] {
         let landings = (f64::from(landings), "landings");
         [
-            row(format!("{title}: time"), " s", self.seconds, (one.seconds, "one landing"), time),
+            row(format!("{title}: time"), " s", self.seconds, (one.seconds, BASELINE), time),
             row(format!("{title}: runs of the check"), "", self.runs, landings, runs),
             row(format!("{title}: approvals"), "", self.approvals, landings, approvals),
         ]

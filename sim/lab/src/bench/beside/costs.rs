@@ -55,10 +55,14 @@ pub(super) async fn decision_rows(earlier: Option<&Path>) -> Result<[ComparedRow
 
 /// The processor time of an organism without work, with a runner and a gate's service.
 pub(super) async fn idle_row(earlier: Option<&Path>) -> Result<ComparedRow, Failure> {
-    let percent = idle_percent(&tool()?).await?;
-    let earlier_percent = match earlier {
-        Some(earlier) => Some(idle_percent(earlier).await?),
-        None => None,
+    let own = start_idle(&tool()?).await?;
+    let (percent, earlier_percent) = match earlier {
+        // Idle services leave most of the processors free, so both builds are watched in the same seconds.
+        Some(earlier) => {
+            let earlier = start_idle(earlier).await?;
+            tokio::join!(idle_percent(&own), async { Some(idle_percent(&earlier).await) })
+        }
+        None => (idle_percent(&own).await, None),
     };
     Ok(over_earlier("idle processor time of all services", " % of a core", percent, earlier_percent, 0.33))
 }
@@ -88,18 +92,21 @@ async fn decisions(tool: &Path) -> Result<(f64, f64), Failure> {
     Ok((seconds * 1_000.0 / count, usage::peak_mebibytes(&services.processes())))
 }
 
-async fn idle_percent(tool: &Path) -> Result<f64, Failure> {
+async fn start_idle(tool: &Path) -> Result<Services, Failure> {
     let temporary = temporary_folder()?;
     let source = temporary.path().join("source");
     file::create_private_folder(&source)?;
     commits(&source)?;
     let options = ["--repo".as_ref(), source.as_os_str(), "--check".as_ref(), "echo ok".as_ref()];
-    let services = Services::start(tool, temporary, &options).await?;
+    Services::start(tool, temporary, &options).await
+}
+
+async fn idle_percent(services: &Services) -> f64 {
     world::sleep(SETTLE_TIME).await;
     let before = services.cpu_seconds();
     let begun = Monotonic::now();
     world::sleep(IDLE_TIME).await;
-    Ok((services.cpu_seconds() - before) * 100.0 / begun.elapsed().as_secs_f64())
+    (services.cpu_seconds() - before) * 100.0 / begun.elapsed().as_secs_f64()
 }
 
 /// A running `redlatch dev`. Dropping it stops and deletes its organism.

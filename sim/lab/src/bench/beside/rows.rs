@@ -172,35 +172,6 @@ fn mean(runs: &[ComparedRun], system: &str, all_awake: bool, clients: u16, value
     sum / f64::max(count, 1.0)
 }
 
-/// The rows that take longer than all others together.
-pub(super) fn of_other_commands() -> [ComparedRow; 8] {
-    let row = |measure: &str, target: &str, command: &str| ComparedRow {
-        measure: measure.to_owned(),
-        unit: String::new(),
-        measured: None,
-        reference: None,
-        reference_name: String::new(),
-        ratio: None,
-        ratios: Vec::new(),
-        target: target.to_owned(),
-        met: None,
-        command: command.to_owned(),
-    };
-    let growth = "redlatch bench growth";
-    let repository = "redlatch bench repository";
-    let count = "redlatch bench growth --count";
-    [
-        row("landing with 50,000 files, over few", "≤ 1.3", repository),
-        row("landing after 10,000 landings, over the first", "≤ 1.3", repository),
-        row("memory at 1 M terminal actions over 10 k", "≤ 1.2", growth),
-        row("restart at 1 M terminal actions over 10 k", "≤ 3", growth),
-        row("a repeated autonomy at 1 M leaves over 10 k", &COUNT_TARGET.text(), count),
-        row("a runner's restart at 1 M leaves over 10 k", &COUNT_TARGET.text(), count),
-        row("idle leaves in a simulated hour after a landing", "≤ 10", "redlatch-sim --scenario idle --seed 1"),
-        row("make demo from nothing, two cores", "≤ 20 minutes", "time make demo"),
-    ]
-}
-
 /// Rows for people.
 pub(in crate::bench) fn table(rows: &[ComparedRow]) -> String {
     let headings = ["MEASURE", "MEASURED", "COMPARED WITH", "RATIO", "TARGET", "MET"];
@@ -241,7 +212,7 @@ fn cells(row: &ComparedRow) -> Vec<String> {
     };
     vec![
         row.measure.clone(),
-        value(row.measured).unwrap_or_else(|| format!("see {}", row.command)),
+        value(row.measured).unwrap_or_default(),
         reference.unwrap_or_default(),
         row.ratio.map(|it| format!("{it:.2}{range}")).unwrap_or_default(),
         row.target.clone(),
@@ -303,13 +274,6 @@ mod tests {
         assert_eq!(shown([(6.0, 2.0), (4.0, 4.0), (2.4, 2.0)]), "2.40|2.00 (etcd)|1.20 (1.00 to 3.00)|≥ 1.3|no");
         assert_eq!(shown([(3.0, 2.0), (4.0, 4.0), (4.0, 2.0)]), "3.00|2.00 (etcd)|1.50 (1.00 to 2.00)|≥ 1.3|yes");
         assert_eq!(shown([(3.0, 2.0), (0.0, 4.0), (4.0, 2.0)]), "0.00|4.00 (etcd)||≥ 1.3|");
-    }
-
-    #[test]
-    fn says_which_command_measures_the_other_rows() {
-        for row in of_other_commands() {
-            assert!(cells(&row)[1].starts_with("see "), "{row:?}");
-        }
     }
 
     #[test]

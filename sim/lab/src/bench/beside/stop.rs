@@ -21,7 +21,7 @@ use redlatch_client::answer::ComparedRow;
 use redlatch_terminal::{Common, output};
 
 use super::rows::{Target, figure, row};
-use super::{CLIENTS, closed_loop};
+use super::{CLIENTS, POLL_INTERVAL, closed_loop};
 use crate::bench::load::{self, Load, Measured};
 use crate::bench::organism::Organism;
 use crate::bench::{append, log, median, ms, red};
@@ -32,6 +32,9 @@ const REDS_PER_SECOND: u32 = 7;
 
 /// Measured seconds of the run at half of the highest load. A longer run would exceed the organism's REDs.
 const HALF_LOAD_S: u32 = 6;
+
+/// How long the actuator may take to store the last RED of a run.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a bare sync appends to its file: about the size of a RED.
 const SYNC_BYTES: usize = 512;
@@ -64,11 +67,15 @@ struct Stops {
     synced: Vec<Duration>,
 }
 
-pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    let organism = &Organism::start().await?;
+    let own = &organism.common(common);
     organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
     let load = Load { rate: Some(REDS_PER_SECOND.into()), ..closed_loop(8) };
     let idle = raise(organism, own, &load).await?;
+    red::until_complete(own).await?;
     let (saturated, appended) = raise_beside_appends(organism, own, &load, None).await?;
+    red::until_complete(own).await?;
     let mut rows = vec![figure("appends per second beside the REDs", "/s", appended, Target::Open)];
     rows.extend(compare(&saturated, &idle));
 
@@ -88,12 +95,21 @@ async fn raise(organism: &Organism, own: &Common, load: &Load) -> Result<Stops, 
     let clients = red::clients(own, load.clients).await?;
     let path = organism.folder().join("bare-syncs");
     let (read, synced) = tokio::join!(load::run(load, clients, "red"), bare_syncs(&path, load));
-    red::until_complete(own).await?;
+    until_held(organism).await;
     let read = read?;
     if !read.errors.is_empty() {
         output::note(&format!("some REDs were not latched: {}", load::error_text(&read.errors)));
     }
     Ok(Stops::of_last_run(organism, read, synced.map_err(FileError::io("sync", &path))?))
+}
+
+/// Waits until the actuator's log has the last RED. After a timeout the record is missing, so its rows meet no target.
+async fn until_held(organism: &Organism) {
+    let last = |name, step| first_times(&organism.log(name), step).into_keys().next_back();
+    let begun = Monotonic::now();
+    while last("actuator", HELD) < last("sentinel", SIGNED) && begun.elapsed() < HOLD_TIMEOUT {
+        world::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// One run of REDs while clients append at this rate, or as fast as they can. Also returns their appends per second.
