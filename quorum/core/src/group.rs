@@ -115,16 +115,22 @@ pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoin
 }
 
 /// The library's signing package. The caller must have built the message itself.
+///
+/// A signer passes its `own` commitment with the points that it has encoded. These bytes are not decoded again.
 pub(crate) fn signing_package(
     commitments: &[(u16, &NonceCommitmentV1)],
+    own: Option<(&NonceCommitmentV1, SigningCommitments)>,
     message: &[u8],
 ) -> Result<SigningPackage, NotOfTheGroup> {
     let mut lines = BTreeMap::new();
     for (member, commitment) in commitments {
-        let pair = SigningCommitments::new(
-            NonceCommitment::deserialize(&commitment.hiding.0)?,
-            NonceCommitment::deserialize(&commitment.binding.0)?,
-        );
+        let pair = match own {
+            Some((encoded, points)) if encoded == *commitment => points,
+            _ => SigningCommitments::new(
+                NonceCommitment::deserialize(&commitment.hiding.0)?,
+                NonceCommitment::deserialize(&commitment.binding.0)?,
+            ),
+        };
         lines.insert(identifier(*member)?, pair);
     }
     if lines.len() != usize::from(THRESHOLD) {
@@ -160,4 +166,30 @@ pub(crate) fn aggregate(
     })?;
     let bytes = signature.serialize().map_err(|_| AggregateFault::Nobody)?;
     bytes.try_into().map(Signature).map_err(|_| AggregateFault::Nobody)
+}
+
+#[cfg(test)]
+mod tests {
+    use curve25519_dalek::constants::ED25519_BASEPOINT_COMPRESSED;
+
+    use super::*;
+    use crate::tally::Subset;
+
+    #[test]
+    fn decodes_every_commitment_except_the_exact_bytes_of_the_signer() {
+        let record = |bytes: &[u8]| NonceCommitmentV1 {
+            subset: Subset::ALL[0],
+            hiding: Bytes(bytes.to_vec()),
+            binding: Bytes(bytes.to_vec()),
+        };
+        let valid = record(&ED25519_BASEPOINT_COMPRESSED.0);
+        let point = NonceCommitment::deserialize(&valid.hiding.0).unwrap();
+        let points = SigningCommitments::new(point, point);
+        // These bytes are no point, so only a package that skips them can be built.
+        let own = record(&[1]);
+        let lines = [(1, &own), (2, &valid), (3, &valid)];
+        assert!(signing_package(&lines, Some((&own, points)), b"").is_ok());
+        assert!(signing_package(&lines, Some((&record(&[2]), points)), b"").is_err());
+        assert!(signing_package(&lines, None, b"").is_err());
+    }
 }

@@ -5,7 +5,7 @@
 //! library's own nonce type can be cloned, so no other file uses it.
 
 use frost_ed25519::SigningPackage;
-use frost_ed25519::round1::{SigningNonces, commit};
+use frost_ed25519::round1::{SigningCommitments, SigningNonces, commit};
 use frost_ed25519::round2::sign;
 use rand_core::{CryptoRng, Error, RngCore};
 use redlatch_types::{Bytes, Digest};
@@ -44,6 +44,11 @@ impl Nonce {
     /// The public half.
     pub(crate) fn commitment(&self) -> &NonceCommitmentV1 {
         &self.commitment
+    }
+
+    /// The public half as points of the curve.
+    pub(crate) fn points(&self) -> SigningCommitments {
+        SigningCommitments::from(&self.secret)
     }
 
     /// Makes the only signature share of this nonce.

@@ -227,7 +227,7 @@ impl Coordinator {
         let decision = decision::build_decision(&self.terms, self.ballot_intent(), green, &sheet, counted, subset)?;
         let message = decision::message(&self.terms, &decision);
         let lines: Vec<_> = lines.iter().map(|(m, c)| (*m, c)).collect();
-        let signing = group::signing_package(&lines, &message).ok()?;
+        let signing = group::signing_package(&lines, None, &message).ok()?;
         let package = SigningPackageV1 {
             intent_digest: self.frozen.digest(),
             subset,

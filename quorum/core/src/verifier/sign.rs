@@ -60,7 +60,8 @@ impl Verifier {
         let message = self.check_and_rebuild(session, package)?;
         let share = self.current_share().ok_or(Refused::StaleRoster)?;
         let lines: Vec<(u16, &NonceCommitmentV1)> = commitments.iter().map(|(i, c)| (*i, c)).collect();
-        let signing = group::signing_package(&lines, &message).map_err(|_| Refused::BadPackage)?;
+        let own = (nonce.commitment(), nonce.points());
+        let signing = group::signing_package(&lines, Some(own), &message).map_err(|_| Refused::BadPackage)?;
         let share = nonce.sign(share, &signing).map_err(|_| Refused::BadPackage)?;
         let record = SignatureShareV1 {
             intent_digest: package.intent_digest,
