@@ -66,7 +66,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut pending = Vec::new();
     let mut pending_since_size = 0;
     loop {
-        world::sleep(POLL_INTERVAL).await;
+        world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
         if steps != pending {
             pending = steps;

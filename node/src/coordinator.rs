@@ -150,7 +150,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
                 () = wake.notified() => {}
             }
         };
-        let _ = world::timeout(POLL_INTERVAL, news).await;
+        let _ = world::timeout(world::poll_pause(POLL_INTERVAL), news).await;
     }
 }
 

@@ -131,7 +131,7 @@ pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Runn
 
 async fn watch<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
-        world::sleep(MEASURE_INTERVAL).await;
+        world::sleep(world::poll_pause(MEASURE_INTERVAL)).await;
         let context = Arc::clone(&context);
         world::blocking(move || measure(&context)).await;
     }

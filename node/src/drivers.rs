@@ -108,7 +108,7 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
 async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
         let Some(command) = context.pending_reds.command() else {
-            let _ = world::timeout(POLL_INTERVAL, context.pending_reds.changed_for_latching()).await;
+            let _ = world::timeout(world::poll_pause(POLL_INTERVAL), context.pending_reds.changed_for_latching()).await;
             continue;
         };
         if context.raft.leads() {
@@ -237,7 +237,7 @@ fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
 /// Aborts prepared transactions that can no longer commit. That frees their resources.
 async fn abort_void_transactions<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
-        world::sleep(POLL_INTERVAL).await;
+        world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         if !context.raft.leads() {
             continue;
         }

@@ -356,7 +356,7 @@ async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginnin
             None if note.is_empty() => conditions.disk.met(),
             None => conditions.disk.noted(note),
         }
-        world::sleep(REPORT_INTERVAL).await;
+        world::sleep(world::poll_pause(REPORT_INTERVAL)).await;
     }
 }
 

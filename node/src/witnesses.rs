@@ -117,6 +117,7 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             (false, false) => WITNESS_INTERVAL + FOLLOWER_DELAY,
         };
         let pause = wait.remaining(begun.elapsed(), head.as_ref().map(|_| witnessed), delay);
+        let pause = if head.is_some() { pause } else { world::poll_pause(pause) };
         if let Some(head) = head
             && pause.is_zero()
         {
@@ -238,7 +239,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
             break fork;
         }
         // A peer's head can also show a fork, without any change of this node's state.
-        let _ = world::timeout(WITNESS_INTERVAL, applied_positions.changed()).await;
+        let _ = world::timeout(world::poll_pause(WITNESS_INTERVAL), applied_positions.changed()).await;
     };
     tracing::error!(%fork, "this node has seen two histories of the journal and cosigns no more heads");
     let Some(link) = parties.sentinel_link() else {

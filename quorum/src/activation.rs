@@ -122,7 +122,7 @@ impl<S: Store> Activation<S> {
     /// Follows the journal until the process ends.
     pub(crate) async fn follow(self: Arc<Self>, mut follower: Follower, mut rng: ChaCha20Rng, condition: Condition) {
         let mut saved_position = follower.position();
-        let mut last_complete: Option<Monotonic> = None;
+        let mut next_comparison = Monotonic::now();
         loop {
             match follower.read_on_change(|event| self.wanted(event)).await {
                 Ok(batch) => {
@@ -133,14 +133,13 @@ impl<S: Store> Activation<S> {
                     if !batch.at_end {
                         continue;
                     }
-                    if last_complete.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL) {
-                        let is_complete = self.compare(&mut follower, &mut rng, &condition).await;
-                        last_complete = is_complete.then(Monotonic::now);
+                    if Monotonic::now() >= next_comparison && self.compare(&mut follower, &mut rng, &condition).await {
+                        next_comparison = Monotonic::now().plus(world::poll_pause(COMPARE_INTERVAL));
                     }
                 }
                 Err(error) => tracing::debug!(%error, "cannot read the journal; retrying"),
             }
-            world::sleep(POLL_INTERVAL).await;
+            world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         }
     }
 

@@ -116,7 +116,7 @@ impl<S: Store> OutboxMemory<S> {
                     }
                 }
             }
-            world::sleep(POLL_INTERVAL).await;
+            world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         }
     }
 

@@ -83,7 +83,7 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
             Err(DeliveryError::NotTrusted(reason)) => condition.unmet(reason.to_string()),
             Err(_) => condition.unmet("the actuator does not answer"),
         }
-        world::sleep(BEAT_INTERVAL).await;
+        world::sleep(world::poll_pause(BEAT_INTERVAL)).await;
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition:
         if context.check_signals().await.is_err() {
             return;
         }
-        world::sleep(PULSE_CHECK_INTERVAL).await;
+        world::sleep(world::poll_pause(PULSE_CHECK_INTERVAL)).await;
     }
 }
 
@@ -124,7 +124,7 @@ pub(crate) async fn update_metrics<S: Store>(
             None => condition.met(),
             Some(why) => condition.unmet(why),
         }
-        world::sleep(METRICS_INTERVAL).await;
+        world::sleep(world::poll_pause(METRICS_INTERVAL)).await;
     }
 }
 
@@ -178,12 +178,12 @@ pub(crate) async fn journal<S: Store>(
     condition: Condition,
 ) {
     let mut saved_position = follower.position();
-    let mut last_comparison: Option<Monotonic> = None;
-    let mut last_heartbeats: Option<Monotonic> = None;
+    let mut next_comparison = Monotonic::now();
+    let mut next_heartbeats = Monotonic::now();
     let mut is_notified = false;
     loop {
-        if last_heartbeats.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL) {
-            last_heartbeats = Some(Monotonic::now());
+        if Monotonic::now() >= next_heartbeats {
+            next_heartbeats = Monotonic::now().plus(world::poll_pause(COMPARE_INTERVAL));
             if ask_nodes(&context, follower.nodes()).await.is_err() {
                 return;
             }
@@ -200,11 +200,10 @@ pub(crate) async fn journal<S: Store>(
                 if apply_batch(&context, &batch, &mut saved_position).await.is_err() {
                     return;
                 }
-                let due = last_comparison.is_none_or(|at| at.elapsed() >= COMPARE_INTERVAL);
-                if batch.at_end && due {
+                if batch.at_end && Monotonic::now() >= next_comparison {
                     match compare(&context, &mut follower).await {
                         Ok(true) => {
-                            last_comparison = Some(Monotonic::now());
+                            next_comparison = Monotonic::now().plus(world::poll_pause(COMPARE_INTERVAL));
                             condition.met();
                         }
                         Ok(false) => {}
@@ -214,7 +213,7 @@ pub(crate) async fn journal<S: Store>(
             }
             Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
         }
-        let pause = if is_busy { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE };
+        let pause = if is_busy { READ_PAUSE_BUSY } else { world::poll_pause(READ_PAUSE_IDLE) };
         // Read on after a timeout as well as after a notification.
         is_notified = world::timeout(pause, context.news.notified()).await.is_ok();
     }

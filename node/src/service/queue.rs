@@ -20,7 +20,6 @@ use super::checks::check_leads;
 /// How long after its last call a gate's service counts as running.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long a call waits for a change, unless its client allows more. A little later, the client would ask a second node.
-/// A longer wait checks this often whether the node still leads.
 const CHANGE_WAIT: Duration = Duration::from_millis(200);
 
 /// The last error of each open request, as its gate has reported it.
@@ -77,6 +76,7 @@ pub(super) async fn queue<E: Engine>(
     let until = Monotonic::now().plus(allowed_wait.max(CHANGE_WAIT));
     loop {
         applied_positions.borrow_and_update();
+        let leadership = context.raft.watch_leadership();
         let entries = context.raft.read(|state| gates::queue(&state.authority, &request.repository));
         let version = Digest::of(&entries.concat()).0.to_vec();
         let left = until.since(Monotonic::now());
@@ -86,11 +86,14 @@ pub(super) async fn queue<E: Engine>(
             if length > 1 {
                 world::sleep(Duration::from_millis(length)).await;
             }
-            applied_positions.changed().await
+            tokio::select! {
+                biased;
+                changed = applied_positions.changed() => changed.is_ok(),
+                () = leadership => true,
+            }
         };
         let may_wait = version == request.known_version && !left.is_zero() && context.raft.leads();
-        let looks_again = may_wait
-            && world::timeout(left.min(CHANGE_WAIT), applied).await.map_or(left > CHANGE_WAIT, |it| it.is_ok());
+        let looks_again = may_wait && world::timeout(left, applied).await == Ok(true);
         if !looks_again {
             let carriers = context.carriers.names_within(SILENCE_MAX);
             return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });

@@ -29,14 +29,29 @@ pub use slow_disk::set_disk;
 pub use tokio::task::JoinHandle;
 
 /// Returns the milliseconds since 1970-01-01 UTC by this process's clock, or 0 if the clock is before that.
-#[expect(clippy::disallowed_methods, reason = "this is the one place where wall time is read")]
 pub fn now_unix_ms() -> u64 {
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
+    let now = u64::try_from(wall_time().as_millis()).unwrap_or(u64::MAX);
     #[cfg(madsim)]
     let now = skewed_clock::wall(now);
     now
+}
+
+#[expect(clippy::disallowed_methods, reason = "this is the one place where wall time is read")]
+fn wall_time() -> Duration {
+    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default()
+}
+
+/// Returns the pause before the next round of a poll: at most `interval`, whatever the wall clock says.
+///
+/// The pause ends at a multiple of `interval` on the wall clock. So the polls of a machine share their wake-ups, which
+/// cost more than their work. Do not use it for retries or elections. A simulated process pauses for the whole interval.
+pub fn poll_pause(interval: Duration) -> Duration {
+    if cfg!(madsim) { interval } else { until_multiple(wall_time(), interval) }
+}
+
+fn until_multiple(now: Duration, interval: Duration) -> Duration {
+    let past = now.as_nanos().checked_rem(interval.as_nanos()).and_then(|it| u64::try_from(it).ok());
+    interval.saturating_sub(Duration::from_nanos(past.unwrap_or_default()))
 }
 
 /// A point in time on this process's monotonic clock. It means nothing to other processes or after a restart.
@@ -201,6 +216,15 @@ mod tests {
     #[test]
     fn wall_clock_is_plausible() {
         assert!(now_unix_ms() > 1_700_000_000_000);
+    }
+
+    #[test]
+    fn polls_wake_together_and_never_later_than_their_interval() {
+        let ms = Duration::from_millis;
+        assert_eq!(until_multiple(ms(7_900), ms(250)), ms(100));
+        assert_eq!(until_multiple(ms(7_900), ms(1_000)), ms(100));
+        assert_eq!(until_multiple(ms(8_000), ms(250)), ms(250));
+        assert_eq!(until_multiple(ms(7_900), Duration::ZERO), Duration::ZERO);
     }
 
     #[test]

@@ -122,7 +122,7 @@ pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Sess
                 changed = next_group(&mut signed, group) => changed,
             }
         };
-        let waited = world::timeout(HEADS_REPEAT_INTERVAL, news).await;
+        let waited = world::timeout(world::poll_pause(HEADS_REPEAT_INTERVAL), news).await;
         if matches!(waited, Ok(Err(_))) {
             return;
         }
@@ -226,7 +226,7 @@ pub(crate) async fn store_snapshots<E: Engine>(shared: Arc<Shared<E>>) {
                 }
             }
         }
-        let waited = world::timeout(HEADS_REPEAT_INTERVAL, cosigned.changed()).await;
+        let waited = world::timeout(world::poll_pause(HEADS_REPEAT_INTERVAL), cosigned.changed()).await;
         if matches!(waited, Ok(Err(_))) {
             return;
         }

@@ -151,7 +151,7 @@ impl<E: Engine> Proposer<E> {
                 changed = metrics.changed(), if has_step => if changed.is_err() { break },
                 () = queues.filled.notified() => {}
                 _ = applied_positions.changed(), if self.term.is_none() => {}
-                () = world::sleep(LEADERSHIP_CHECK_INTERVAL) => {}
+                () = world::sleep(world::poll_pause(LEADERSHIP_CHECK_INTERVAL)) => {}
             }
         }
         self.queues.refuse(&[Class::Red, Class::Safety, Class::Client], ProposeError::Unavailable);
