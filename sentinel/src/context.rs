@@ -133,6 +133,8 @@ pub(crate) struct SentinelState {
     pub(crate) judge: Judge,
     pub(crate) outbox: Outbox,
     pub(crate) beats: BeatCounter,
+    /// The beat that verifiers have got last, with the head that it names.
+    pub(crate) verifiers_beat: Option<(Head, Envelope)>,
     pub(crate) rng: ChaCha20Rng,
     pub(crate) known: KnownV1,
     /// Position of the highest proven latch. 0 if it is unknown.

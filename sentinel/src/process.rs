@@ -305,6 +305,7 @@ async fn assemble<S: Store>(
         judge,
         outbox,
         beats: BeatCounter::default(),
+        verifiers_beat: None,
         rng: parts.rng,
         known,
         latched_at: 0,

@@ -46,8 +46,27 @@ impl<S: Store> SentinelContext<S> {
                 Err(RequestError::refused(Refusal::Unauthorized, why))
             }
             Some(Health::Damaged) => Ok(None),
-            Some(_) => Ok(Some(self.beat().await??)),
+            Some(_) => self.beat_for_verifiers().await.map(Some),
         }
+    }
+
+    /// A beat that names the current head. Verifiers compare only the head, so one signature serves until it changes.
+    async fn beat_for_verifiers(&self) -> Result<Envelope, RequestError> {
+        let mut guard = self.state.lock().await?;
+        let state = &mut *guard;
+        let scope = state.trust.scope();
+        let head = state.outbox.head();
+        if let Some((named, beat)) = &state.verifiers_beat
+            && *named == head
+            && beat.scope == scope
+        {
+            return Ok(beat.clone());
+        }
+        let beat = state.beats.next(&state.outbox);
+        drop(guard);
+        let beat = Envelope::try_seal(scope, &self.key, &beat)?;
+        self.state.lock().await?.verifiers_beat = Some((head, beat.clone()));
+        Ok(beat)
     }
 
     /// The next signed beat. The state is free for a RED while a token signs.

@@ -87,6 +87,19 @@ async fn a_verifier_detects_a_sentinel_that_lost_a_red() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn verifiers_get_one_signed_beat_until_the_outbox_grows() {
+    let mut parties = Parties::new().await;
+    parties.cluster.set_down(true);
+    let (_sentinel, _) = parties.sentinel(ALL_BRANCHES).await;
+    let beat = parties.remember("va", Vec::new()).await.unwrap();
+    assert_eq!(parties.remember("vb", Vec::new()).await.unwrap(), beat);
+    raise(&parties, 1).await;
+    let beat = parties.remember("va", Vec::new()).await.unwrap();
+    let signed = Envelope::from_canonical(&beat).unwrap().open::<SentinelBeatV1>().unwrap();
+    assert_eq!(signed.record().outbox_epoch, OutboxEpoch(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_forged_beat_does_not_mark_the_outbox_damaged() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel(ALL_BRANCHES).await;
