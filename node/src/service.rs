@@ -29,7 +29,7 @@ use futures::{FutureExt, StreamExt};
 use redlatch_base::transport;
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, server_type};
-use redlatch_link::nodes::allowed_wait;
+use redlatch_link::nodes::{allowed_rollback_wait, allowed_wait};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
@@ -215,8 +215,15 @@ impl<E: Engine> Authority for AuthorityService<E> {
         request: Request<v1::RollbacksRequest>,
     ) -> Result<Response<v1::RollbacksResponse>, Status> {
         let caller = self.serving_caller(&request, Access::AnyGate)?;
+        let wait = allowed_rollback_wait(&request);
         if caller.name != request.get_ref().executor {
             self.caller(&request, Access::Enrolled)?;
+        } else if !wait.is_zero() {
+            let applied_positions = self.0.raft.watch_applied_position();
+            let has_order = || self.0.raft.read(|state| access::has_rollback(&state.authority, &caller.name));
+            read::wait_for_order(applied_positions, has_order, wait, self.1.clone()).await;
+            // The new entry may have revoked the caller.
+            self.caller(&request, Access::AnyGate)?;
         }
         let answer = read::rollbacks(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))

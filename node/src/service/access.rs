@@ -47,15 +47,19 @@ pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: Access
 
 /// Whether this gate has a rollback that is not done, or an effect without an outcome.
 fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
-    let mut rollbacks = authority.rollbacks.values();
     let mut open = authority.effects_in_world().filter_map(|(_, it)| match &it.stage {
         TransactionStage::Committed(marker, EffectStage::Claimed(..) | EffectStage::Unknown) => {
             authority.intents.get(&marker.intent_digest)
         }
         _ => None,
     });
-    rollbacks.any(|it| !it.is_done() && it.order.executor_subject_id == *gate)
+    has_rollback(authority, gate.as_str())
         || open.any(|it| it.intent.executor_subject_id_optional.as_ref() == Some(gate))
+}
+
+/// Whether this executor has a rollback that is not done.
+pub(super) fn has_rollback(authority: &Authority, executor: &str) -> bool {
+    authority.rollbacks.values().any(|it| !it.is_done() && it.order.executor_subject_id.as_str() == executor)
 }
 
 /// The access to one leaf. A revoked gate gets only the leaves of an action whose digest it knows. By positions or numbers

@@ -15,6 +15,7 @@ use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven;
 use redlatch_types::records::CallPayload;
 use redlatch_types::{Canonical, Envelope, EventId, IntentDigest, ResourceId, RosterEpoch, SubjectId};
+use tokio::sync::watch;
 use tonic::Status;
 
 use super::{NodeContext, digest, submit};
@@ -193,6 +194,24 @@ pub(super) async fn resource<E: Engine>(
     Ok(v1::ResourceResponse { earlier_call: earlier.map(|it| it.intent.0.0.to_vec()), ..resource.unwrap_or_default() })
 }
 
+/// Waits at most `wait` for the next entry, which may order a rollback. Does not wait if an order is open already.
+pub(super) async fn wait_for_order<T>(
+    mut applied_positions: watch::Receiver<T>,
+    has_order: impl FnOnce() -> bool,
+    wait: Duration,
+    stopped: impl Future<Output = ()>,
+) {
+    // Before the state is read, so that no entry is missed.
+    applied_positions.mark_unchanged();
+    if !has_order() {
+        tokio::select! {
+            biased;
+            () = stopped => {}
+            _ = world::timeout(wait, applied_positions.changed()) => {}
+        }
+    }
+}
+
 /// The rollbacks that a subject must carry out.
 pub(super) async fn rollbacks<E: Engine>(
     context: &NodeContext<E>,
@@ -214,4 +233,26 @@ pub(super) async fn gate_work<E: Engine>(
         request.repository.parse().map_err(|_| NoAnswer::Invalid.status("`repository` is not a valid name"))?;
     read_point(context).await?;
     Ok(context.raft.read(|state| gates::work(&state.authority, &repository, request)))
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use std::future::{pending, ready};
+    use std::pin::pin;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_gate_waits_only_until_an_order_an_entry_or_the_stop_of_the_node() {
+        let hour = Duration::from_secs(3_600);
+        let applied = watch::Sender::new(());
+        assert!(wait_for_order(applied.subscribe(), || true, hour, pending()).now_or_never().is_some());
+        assert!(wait_for_order(applied.subscribe(), || false, hour, ready(())).now_or_never().is_some());
+        let mut waiting = pin!(wait_for_order(applied.subscribe(), || false, hour, pending()));
+        assert!((&mut waiting).now_or_never().is_none());
+        applied.send_replace(());
+        assert!(waiting.now_or_never().is_some());
+    }
 }

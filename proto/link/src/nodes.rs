@@ -55,7 +55,7 @@ use tonic::{Request, Response, Status};
 use attempts::Attempts;
 use call::{AttemptOutcome, call};
 pub(crate) use waiting::EndWatch;
-pub use waiting::allowed_wait;
+pub use waiting::{allowed_rollback_wait, allowed_wait};
 
 /// A generated client of one node.
 type Client = redlatch_base::client_type!(v1::authority_client::AuthorityClient);
@@ -421,10 +421,24 @@ impl Nodes {
         executor: &SubjectId,
         deadline: Duration,
     ) -> Result<Vec<OpenRollback>, CallError> {
+        self.wait_for_rollbacks(node, executor, Duration::ZERO, deadline).await
+    }
+
+    /// Like [`Nodes::rollbacks`]. A node without an open order may first `wait` for its next entry.
+    pub async fn wait_for_rollbacks(
+        &self,
+        node: &str,
+        executor: &SubjectId,
+        wait: Duration,
+        deadline: Duration,
+    ) -> Result<Vec<OpenRollback>, CallError> {
         let peer = self.peer(node)?;
         let mut client = peer.client.clone();
         let request = v1::RollbacksRequest { executor: executor.to_string() };
-        let outcome = call(deadline, request, async |it| client.rollbacks(it).await).await;
+        let outcome = call(deadline.saturating_add(wait), (request, wait), async |it| {
+            client.rollbacks(waiting::with_wait(it)).await
+        })
+        .await;
         let open = outcome.read()?.rollbacks.into_iter().map(|it| {
             let order = RollbackOrderV1::from_canonical(&it.order)?;
             let answer = it.answer;

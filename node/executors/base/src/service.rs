@@ -86,6 +86,7 @@ impl Shell {
 }
 
 /// Adds loops to a [`Shell`]. They end with the shell.
+#[derive(Clone)]
 pub struct ShellHandle {
     /// The shell's readiness and metrics.
     pub diagnostics: Diagnostics,

@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use redlatch_link::nodes::{Nodes, OpenRollback};
+use redlatch_link::nodes::{CallError, Nodes, OpenRollback};
 use redlatch_types::SubjectId;
 
 pub use crate::voters::NoMajority;
@@ -22,7 +22,15 @@ pub async fn fetch_orders<'a>(
     executor: &SubjectId,
     within: Duration,
 ) -> Result<Vec<OpenRollback>, NoMajority> {
-    let questions = voters.map(|name| nodes.rollbacks(name, executor, within));
+    agreed_orders(voters.map(|name| nodes.rollbacks(name, executor, within)), majority, within).await
+}
+
+/// Returns the orders that a majority of the answers report, in the order of execution.
+pub(crate) async fn agreed_orders(
+    questions: impl Iterator<Item = impl Future<Output = Result<Vec<OpenRollback>, CallError>>>,
+    majority: usize,
+    within: Duration,
+) -> Result<Vec<OpenRollback>, NoMajority> {
     let mut reports: HashMap<OpenRollback, usize> = HashMap::new();
     for open in answers(questions, majority, within).await? {
         // Count each node once, even if its answer repeats an order.

@@ -9,6 +9,7 @@
 //! was killed between move and report sees from the ref that the move is done, and reports it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use redlatch_base::key_value::Store;
 use redlatch_link::nodes::OpenRollback;
@@ -33,7 +34,12 @@ impl Gate {
     /// # Errors
     /// [`GateError::Unavailable`] if no majority of the voters answers in time.
     pub async fn rollbacks(&self) -> Result<Vec<OpenRollback>, GateError> {
-        let mut orders = self.orders().await?;
+        self.wait_for_rollbacks(Duration::ZERO).await
+    }
+
+    /// Like [`Gate::rollbacks`]. A voter without an open order may first `wait` for its next entry.
+    pub async fn wait_for_rollbacks(&self, wait: Duration) -> Result<Vec<OpenRollback>, GateError> {
+        let mut orders = self.wait_for_orders(wait).await?;
         // This subject may also execute effects in other repositories.
         orders.retain(|it| is_for_gate(&self.parts.identity, &it.order));
         Ok(orders)
@@ -41,12 +47,18 @@ impl Gate {
 
     /// The open rollback orders of this gate's subject, in all realms.
     pub(crate) async fn orders(&self) -> Result<Vec<OpenRollback>, GateError> {
+        self.wait_for_orders(Duration::ZERO).await
+    }
+
+    async fn wait_for_orders(&self, wait: Duration) -> Result<Vec<OpenRollback>, GateError> {
         let voters = self.roster_view.voters.keys();
         let majority = self.roster().majority();
         let voters = voters.map(String::as_str);
         let subject = &self.parts.identity.subject;
-        let request =
-            rollbacks::fetch_orders(&self.roster_view.nodes, voters, majority, subject, self.parts.bounds.freshness);
+        let within = self.parts.bounds.freshness;
+        let nodes = &self.roster_view.nodes;
+        let questions = Vec::from_iter(voters.map(|name| nodes.wait_for_rollbacks(name, subject, wait, within)));
+        let request = rollbacks::agreed_orders(questions.into_iter(), majority, within.saturating_add(wait));
         let all = self.roster_view.voters.len();
         request.await.map_err(|error| error.to_gate_error(all, "what the executor must undo"))
     }

@@ -2,7 +2,7 @@
 //! push, carries the landing queue, and publishes receipts.
 //!
 //! ```text
-//!   every second ─▶ rollbacks ordered? ─▶ roll back, report
+//!   each second with a new entry ─▶ rollbacks ordered? ─▶ roll back, report
 //!   every minute ─▶ open claims of killed pushes, roster changes; `guard` probes whether git asks the gate
 //!   SIGHUP ─▶ read configuration, keys and certificates again      SIGTERM ─▶ finish the current step, then stop
 //! ```
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::exit::Failure;
-use redlatch_base::world;
+use redlatch_base::world::{self, Monotonic};
 use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry_and_report;
@@ -33,8 +33,10 @@ use super::repository::Repository;
 
 /// Pause between two questions to the nodes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// One round of this many checks everything, even if no rollback is ordered.
-const FULL_ROUND_EVERY: u32 = 60;
+/// How long the nodes may delay their answers while the journal gets no entry.
+const IDLE_WAIT: Duration = Duration::from_secs(4);
+/// How often a round checks everything, even if no rollback is ordered.
+const FULL_ROUND_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Checks for open work: settled, or failed and tried again. Labels: `result`.
 const ROUNDS: CounterName = CounterName::new("redlatch_gate_rounds_total");
@@ -127,11 +129,13 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
 
 impl Watch<'_> {
     async fn rounds(&mut self, mut shell: ShellHandle) {
-        let mut round: u32 = 0;
+        let mut next_full = Monotonic::now();
         loop {
-            let is_full = round.is_multiple_of(FULL_ROUND_EVERY);
-            round = round.wrapping_add(1);
-            match self.round(is_full).await {
+            let until_full = next_full.since(Monotonic::now());
+            if until_full.is_zero() {
+                next_full = Monotonic::now().plus(FULL_ROUND_INTERVAL);
+            }
+            match self.round(until_full, shell.clone()).await {
                 Ok(pending) => self.record_success(pending),
                 Err(error) => self.record_failure(&error),
             }
@@ -140,16 +144,17 @@ impl Watch<'_> {
             }
             let validity = self.configured.credentials.validity();
             self.certificate.show(&validity, world::now_unix_ms());
-            if shell.wait_for_hangup(POLL_INTERVAL).await {
+            if shell.wait_for_hangup(world::poll_pause(POLL_INTERVAL)).await {
                 self.reload().await;
-                round = 0;
+                next_full = Monotonic::now();
             }
         }
     }
 
     /// Rolls back what a stop has ordered. A full round also settles open claims. Returns `None` if it was not a full
     /// round and there was nothing to roll back.
-    async fn round(&mut self, is_full: bool) -> Result<Option<PendingWork>, GateError> {
+    async fn round(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
+        let is_full = until_full.is_zero();
         if is_full {
             // If following the roster fails, continue with the known roster.
             let _ = self.configured.gate.follow().await;
@@ -158,7 +163,13 @@ impl Watch<'_> {
         // Opening starts git, so a round without work skips it. After an error, each round checks the repository.
         let is_checked = is_full || !self.last_error.is_empty();
         let opened = is_checked.then(|| Repository::open(self.repository)).transpose()?;
-        let open = gate.rollbacks().await?;
+        let wait = if is_checked { Duration::ZERO } else { until_full.min(IDLE_WAIT) };
+        let open = tokio::select! {
+            biased;
+            open = gate.wait_for_rollbacks(wait) => open?,
+            // The caller's handle sees the signal too, so a full round follows at once.
+            true = shell.wait_for_hangup(wait), if !is_checked => return Ok(None),
+        };
         self.metrics.rollbacks.set(open.len());
         self.nodes.met();
         if !is_full && open.is_empty() {

@@ -19,6 +19,8 @@ use super::{ATTEMPT_TIMEOUT, Client, Nodes};
 const WAIT_KEY: &str = "redlatch-wait-ms";
 /// How long the leader may delay an answer. An election takes longer, so a caller finds a new leader no later.
 const WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long a node may delay its list of rollbacks. The gate asks every node, so an election does not matter.
+const ROLLBACK_WAIT_MAX: Duration = Duration::from_secs(4);
 /// Shortest time between the starts of two watches. A busy journal or an offline node ends each watch early.
 const WATCH_INTERVAL_MIN: Duration = Duration::from_secs(5);
 
@@ -38,8 +40,13 @@ pub(super) fn with_wait<Q>(request: Request<(Q, Duration)>) -> Request<Q> {
 
 /// How long the caller lets the leader delay its answer to this request: at most one second, and zero if it has not said so.
 pub fn allowed_wait<Q>(request: &Request<Q>) -> Duration {
+    allowed_rollback_wait(request).min(WAIT_MAX)
+}
+
+/// Like [`allowed_wait`], but at most four seconds.
+pub fn allowed_rollback_wait<Q>(request: &Request<Q>) -> Duration {
     let milliseconds = request.metadata().get(WAIT_KEY).and_then(|it| it.to_str().ok()?.parse::<u64>().ok());
-    Duration::from_millis(milliseconds.unwrap_or_default()).min(WAIT_MAX)
+    Duration::from_millis(milliseconds.unwrap_or_default()).min(ROLLBACK_WAIT_MAX)
 }
 
 /// Watches the end of the journal on every node, so one silent node cannot keep a reader from polling. The watch ends
@@ -112,5 +119,6 @@ mod tests {
         assert_eq!(allowed(true, WAIT_MAX), Duration::ZERO);
         assert_eq!(allowed_wait(&Request::new(())), Duration::ZERO, "an earlier build");
         assert_eq!(allowed_wait(&with_wait(Request::new(((), 60 * WAIT_MAX)))), WAIT_MAX);
+        assert_eq!(allowed_rollback_wait(&with_wait(Request::new(((), 60 * WAIT_MAX)))), ROLLBACK_WAIT_MAX);
     }
 }
