@@ -12,6 +12,7 @@
 
 mod copy;
 mod incomplete;
+mod reader;
 mod reason;
 mod transport;
 
@@ -19,7 +20,8 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -201,6 +203,7 @@ pub struct Git {
     is_remote: bool,
     is_lazy: bool,
     time_limit: Option<Duration>,
+    reader: Option<Arc<reader::Reader>>,
 }
 
 /// Usual names of a default branch.
@@ -243,6 +246,7 @@ impl Git {
             is_remote: false,
             is_lazy: false,
             time_limit: None,
+            reader: None,
         }
     }
 
@@ -277,6 +281,8 @@ impl Git {
     /// Sets an additional environment variable.
     pub fn with(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Git {
         self.environment.push((name.into(), value.into()));
+        // The variable can change which objects git sees.
+        self.reader = None;
         self
     }
 
@@ -383,6 +389,9 @@ impl Git {
     }
 
     fn output_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Output, GitError> {
+        if let Some(stdout) = blocking(|| self.read_objects(arguments, input)) {
+            return Ok(Output { status: ExitStatus::default(), stdout, stderr: Vec::new() });
+        }
         // A pipe would block while git waits for its output to be read.
         let file = tempfile::tempfile().and_then(|mut file| {
             file.write_all(input)?;

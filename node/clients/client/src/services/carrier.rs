@@ -187,6 +187,7 @@ impl Carrier {
         if !gated.git.has_version([2, 38])? {
             return Err(Failure::usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
         }
+        let gated = &GatedRepository { git: gated.git.clone().with_reader(), ..gated.clone() };
         // A task of its own, because git blocks this one.
         let mut tasks = tokio::task::JoinSet::new();
         let is_asking = Arc::new(AtomicBool::new(false));

@@ -13,9 +13,9 @@ pub(super) fn excess(git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<Strin
     if blobs.len() as u64 > LANDING_FILES_MAX {
         return Ok(sentence(blobs.len() as u64, 0));
     }
-    // A removed file and a submodule have no size here.
-    let sizes =
-        git.run_with_input(&["cat-file", "--batch-check=%(objectsize)"], (blobs.join("\n") + "\n").as_bytes())?;
+    // A removed file has an id of zeros. A submodule has no size here.
+    let ids = String::from_iter(blobs.iter().filter(|id| id.bytes().any(|it| it != b'0')).flat_map(|id| [*id, "\n"]));
+    let sizes = git.run_with_input(&["cat-file", "--batch-check=%(objectsize)"], ids.as_bytes())?;
     let bytes = String::from_utf8_lossy(&sizes).lines().filter_map(|it| it.parse().ok()).fold(0, u64::saturating_add);
     Ok(sentence(blobs.len() as u64, bytes))
 }

@@ -1,0 +1,132 @@
+//! Reads the sizes and contents of objects from one running `git cat-file`, in place of a process for each call.
+//!
+//! The process gets only full object ids, and an id determines its object. So no answer depends on a ref, and none can be
+//! stale. Git finds objects that have arrived or were repacked since its start. If an object is missing or the process
+//! fails, the call starts its own git, which then gives the usual output.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::{Git, ObjectId};
+
+/// Most objects of a call that uses the running process. Each object costs a round trip.
+const OBJECTS_MAX: usize = 128;
+
+/// The process, which starts with the first call and ends on drop.
+#[derive(Debug, Default)]
+pub(super) struct Reader(Mutex<Option<Process>>);
+
+#[derive(Debug)]
+struct Process {
+    child: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+}
+
+impl Git {
+    /// Keeps one process that reads objects, until the last clone of the result is dropped. That process keeps deleted
+    /// packs open, so a service must drop the result from time to time.
+    pub(crate) fn with_reader(self) -> Git {
+        Git { reader: Some(Arc::default()), ..self }
+    }
+
+    /// What git would print for these arguments and this input. `None` if the running process cannot tell.
+    pub(super) fn read_objects(&self, arguments: &[&str], input: &[u8]) -> Option<Vec<u8>> {
+        let reader = self.reader.as_ref()?;
+        let wants_contents = match arguments {
+            ["cat-file", "--batch-check=%(objectsize)"] => false,
+            ["cat-file", "--batch="] => true,
+            _ => return None,
+        };
+        let names = str::from_utf8(input).ok()?.lines();
+        let ids: Option<Vec<_>> = names.map(|it| Some(ObjectId::of_bytes(&hex::decode(it).ok()?)?.0)).collect();
+        let ids = ids.filter(|it| it.len() <= OBJECTS_MAX)?;
+        let mut kept = reader.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // A failure drops the process, because unread bytes would become the next reply.
+        let mut process = kept.take().or_else(|| Process::start(self))?;
+        let mut printed = Vec::new();
+        for id in ids {
+            process.print(&id, wants_contents, &mut printed)?;
+        }
+        *kept = Some(process);
+        Some(printed)
+    }
+}
+
+impl Process {
+    fn start(git: &Git) -> Option<Process> {
+        let mut command = git.command(&["cat-file", "--batch-command"]);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
+        Some(Process { input: child.stdin.take()?, output: BufReader::new(child.stdout.take()?), child })
+    }
+
+    /// Appends the size of an object, or its content between two line feeds.
+    fn print(&mut self, id: &ObjectId, wants_content: bool, printed: &mut Vec<u8>) -> Option<()> {
+        let verb = if wants_content { "contents" } else { "info" };
+        self.input.write_all(format!("{verb} {id}\n").as_bytes()).ok()?;
+        let mut line = String::new();
+        self.output.read_line(&mut line).ok()?;
+        // The reply is `ID KIND SIZE`, or `ID missing`.
+        let (_, size) = line.strip_prefix(&format!("{id} "))?.strip_suffix('\n')?.split_once(' ')?;
+        let size: u64 = size.parse().ok()?;
+        if !wants_content {
+            printed.extend(format!("{size}\n").as_bytes());
+            return Some(());
+        }
+        printed.push(b'\n');
+        let mut content = (&mut self.output).take(size.checked_add(1)?);
+        content.read_to_end(printed).ok()?;
+        (content.limit() == 0).then_some(())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // This fails only if git has ended.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::ObjectFormat;
+    use super::*;
+
+    const CALLS: [[&str; 2]; 2] = [["cat-file", "--batch-check=%(objectsize)"], ["cat-file", "--batch="]];
+
+    fn process_id(git: &Git) -> Option<u32> {
+        git.reader.as_ref()?.0.lock().expect("not poisoned").as_ref().map(|it| it.child.id())
+    }
+
+    #[test]
+    fn one_process_prints_what_git_prints_across_repacks_and_reads_no_ref() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let plain = Git::init(folder.path(), ObjectFormat::Sha1).expect("a repository");
+        let git = plain.clone().with_reader();
+        let compare = |input: &str| {
+            for call in CALLS {
+                let printed = |git: &Git| git.run_with_input(&call, input.as_bytes()).expect("git runs");
+                assert_eq!(printed(&git), printed(&plain), "{input}");
+            }
+        };
+        let mut ids = String::new();
+        let mut first = None;
+        for message in ["a", "b", "c"] {
+            let commit = ["-c", "user.name=a", "-c", "user.email=a@b", "commit", "--allow-empty", "-m", message];
+            plain.run(&commit).expect("a commit");
+            ids += &format!("{}\n", plain.named_commit("HEAD").expect("a commit").0);
+            if message != "a" {
+                plain.run(&["repack", "-a", "-d", "-q"]).expect("repacked");
+            }
+            compare(&ids);
+            let running = process_id(&git).expect("a process");
+            assert_eq!(*first.get_or_insert(running), running);
+        }
+        assert_eq!(git.read_objects(&CALLS[0], b"HEAD\n"), None);
+        compare(&format!("{}\n{ids}", "1".repeat(40)));
+        compare(&ids);
+        assert!(process_id(&git).is_some());
+    }
+}
