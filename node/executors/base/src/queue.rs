@@ -67,7 +67,7 @@ async fn report(config: PathBuf, repository: Name, faults: Faults, caught_up_at:
 }
 
 /// Runs `work` until it ends, or until this future is dropped.
-async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
+pub async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
     let runtime = Handle::current();
     // Dropping this future drops the sender, which resolves `dropped`.
     let (_running, dropped) = oneshot::channel::<()>();

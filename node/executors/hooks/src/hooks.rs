@@ -19,29 +19,23 @@ use redlatch_client::git::ObjectId;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
-use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
+use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX};
 use redlatch_gate::{GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ActorKind, CandidatePushV1, ClientIdentityV1, TAGS};
-use redlatch_types::{Envelope, IntentDigest};
+use redlatch_types::IntentDigest;
+use redlatch_types::records::{ClientIdentityV1, TAGS};
 
 use super::closed::Verdict;
 use super::landing::{check_and_claim, settle};
 use super::pass::Expiry;
 use super::repository::{HookEnvironment, Repository};
 use super::update::{self, Landing, Push, STDIN_BYTES_MAX, Update};
-use super::{closed, installed, pass, probe, pusher};
+use super::{closed, installed, pass, probe, pusher, senders};
 
 /// How often post-receive tries to report.
 const REPORT_ATTEMPTS_MAX: usize = 3;
 /// How long git may take to move unprotected refs after the gate has accepted their push.
 const FREE_PASS_TIME: Duration = Duration::from_secs(60);
-/// The kinds of subjects that may push evidence.
-const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator, ActorKind::Runner];
-/// The kinds of subjects that may push logs. A worker is an agent.
-const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
-/// The kinds of subjects that may push candidates.
-const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
 
 /// Judges a push. Git moves the ref only after `Ok`.
 ///
@@ -60,6 +54,13 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
         return pass::issue(&repository.folder, &pass::for_free_refs(&push), Monotonic::now().plus(FREE_PASS_TIME));
     }
     let requests = update::requests(updates, &options)?;
+    let is_landing = matches!(requests[..], [Push::Landing(..)]);
+    if !is_landing
+        && senders::are_confirmed(config, &stdin, &options).await
+        && has_plain_objects(&repository, &requests).await
+    {
+        return Ok(());
+    }
     let mut configured = LoadedGate::load(config).await?;
     let gate = &mut configured.gate;
     // Ask the actuator before waiting for any node: it knows of a RED even if no node does.
@@ -75,6 +76,22 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     Ok(())
 }
 
+/// Whether the objects of a push pass without a question to the nodes. Otherwise [`judge`] decides, and says why.
+async fn has_plain_objects(repository: &Repository, requests: &[Push]) -> bool {
+    for request in requests {
+        let is_plain = match request {
+            Push::Candidate(commit, _) => matches!(repository.inspect_candidate(commit), Ok(false)),
+            Push::Evidence(blob, digest, _) => repository.check_blob(blob, digest, EVIDENCE_BYTES_MAX).await.is_ok(),
+            Push::Log(blob, digest, _) => repository.check_blob(blob, digest, LOG_BYTES_MAX).await.is_ok(),
+            Push::Landing(..) => false,
+        };
+        if !is_plain {
+            return false;
+        }
+    }
+    true
+}
+
 async fn judge(
     configured: &mut LoadedGate,
     repository: &Repository,
@@ -82,21 +99,17 @@ async fn judge(
     possible_holds: &PossibleHolds,
     subjects: &mut Option<Vec<ClientIdentityV1>>,
 ) -> Result<(), GateError> {
+    if !matches!(request, Push::Landing(..)) {
+        senders::check(configured, &request, subjects).await?;
+    }
     match request {
-        Push::Candidate(commit, client) => {
-            check_client(configured, &client, &commit, &CANDIDATE_SENDERS, subjects).await?;
+        Push::Candidate(commit, _) => {
             repository.check_candidate(&commit, &configured.gate).await?;
             settle_earlier_pushes(configured, repository).await;
             Ok(())
         }
-        Push::Evidence(blob, digest, client) => {
-            check_client(configured, &client, &blob, &EVIDENCE_SENDERS, subjects).await?;
-            repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX).await
-        }
-        Push::Log(blob, digest, client) => {
-            check_client(configured, &client, &blob, &LOG_SENDERS, subjects).await?;
-            repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await
-        }
+        Push::Evidence(blob, digest, _) => repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX).await,
+        Push::Log(blob, digest, _) => repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await,
         Push::Landing(landing, intent) => land(configured, repository, &landing, intent, possible_holds).await,
     }
 }
@@ -119,39 +132,10 @@ async fn is_free(config: &Path, updates: &[Update]) -> bool {
     }
 }
 
-/// Checks that the client is one of `senders`, and may push to this repository. A majority of the nodes must confirm its
-/// enrolment. `subjects` keeps their answer for the other refs of this push.
-async fn check_client(
-    configured: &mut LoadedGate,
-    client: &Envelope,
-    object: &ObjectId,
-    senders: &[ActorKind],
-    subjects: &mut Option<Vec<ClientIdentityV1>>,
-) -> Result<(), GateError> {
-    let identity = configured.gate.identity().clone();
-    let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
-    let record = signed.record();
-    let is_about_this = signed.scope().organism_id == identity.organism
-        && record.repository == identity.repository
-        && record.object.0 == object.bytes();
-    // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
-    let stored_subject = configured.stored_subjects().holder(signed.key());
-    let is_revoked = stored_subject.is_some_and(|it| it.revoked_at_optional.is_some());
-    if !is_about_this || is_revoked {
-        return Err(Refused::ClientNotEnrolled.into());
-    }
-    let subjects = match subjects {
-        Some(known) => known,
-        None => subjects.insert(configured.subjects().await?),
-    };
-    let client_subject = enrolled(subjects, signed.key(), senders, &identity.repository);
-    client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
-}
-
 /// Settles earlier pushes and rollbacks. Their failure does not affect this push, because a candidate moves no branch.
 /// The next push or `gate watch` tries again.
 async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository) {
-    if configured.is_settled() && configured.gate.rollbacks().await.is_ok_and(|it| it.is_empty()) {
+    if senders::has_nothing_to_settle(configured).await {
         return;
     }
     let Ok(state) = configured.state(Duration::ZERO).await else {

@@ -35,6 +35,7 @@ mod pusher;
 mod rehearsal;
 mod repository;
 mod script;
+mod senders;
 mod update;
 mod watch;
 

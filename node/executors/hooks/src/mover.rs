@@ -22,7 +22,7 @@ use redlatch_gate::push::INTENT_OPTION;
 use redlatch_gate::{GateError, Refused, Repository as _};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
-use redlatch_types::{Bytes, Digest, IntentDigest};
+use redlatch_types::{Bytes, IntentDigest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Child;
 use tokio::runtime::Handle;
@@ -31,6 +31,7 @@ use super::installed::{HOOKS, read_own_hook};
 use super::landing::{Inspection, check_and_claim, settle};
 use super::pass::Expiry;
 use super::repository::{Repository, is_plain_ref};
+use super::senders::KeptGate;
 use super::update::{self, Landing, Push, Update};
 use super::{pusher, script};
 
@@ -40,9 +41,6 @@ const OTHER_HOOKS: [&str; 2] = ["update", "post-update"];
 const PUSH_SETTINGS: &str = r"^(core\.hookspath|hook\..*|receive\.updateserverinfo|(receive|transfer)\.hiderefs)$";
 /// Git's answer when it holds the lock.
 const LOCKED: &[u8] = b"start: ok\nprepare: ok\n";
-
-/// A gate with its connections, and the digests of its files.
-type KeptGate = (LoadedGate, Vec<Option<Digest>>);
 
 /// Moves the refs of one repository.
 pub(super) struct Mover {

@@ -190,6 +190,10 @@ async fn check_landing(config: &Path, repository: &Repository) -> Result<(), Gat
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let configured = LoadedGate::load(config).await?;
     match configured.state(Duration::ZERO).await {
+        // Opening has removed this note. Without it, the next push of a candidate would open the state again.
+        Ok(state) if state.stored_claims().is_ok_and(|all| all.iter().all(|it| it.lost_at.is_some())) => {
+            configured.note_settled(&state);
+        }
         // Locked means that another hook is using the state.
         Ok(_) | Err(StoreError::Locked { .. }) => {}
         Err(error) => return Err(error.into()),

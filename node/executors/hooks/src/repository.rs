@@ -156,10 +156,15 @@ impl Repository {
         loose.or_else(|| self.git.resolve("HEAD", self.format).ok())
     }
 
+    /// Like [`Repository::inspect_commit`], against the default branch.
+    pub(crate) fn inspect_candidate(&self, id: &ObjectId) -> Result<bool, GateError> {
+        self.inspect_commit(self.default_head().as_ref(), id)
+    }
+
     /// Checks the commit of a candidate. A candidate names no branch, so its submodules pass if they fit the default
     /// branch or a protected one. Its landing is checked again.
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
-        let checked = check_submodules(self.inspect_commit(self.default_head().as_ref(), id)?, gate).await;
+        let checked = check_submodules(self.inspect_candidate(id)?, gate).await;
         if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
             let refs = self.refs()?;
             let protections = gate.protections().await?;

@@ -30,6 +30,7 @@ use redlatch_terminal::output::note;
 use super::guard::Guard;
 use super::mover::Mover;
 use super::repository::Repository;
+use super::senders;
 
 /// Pause between two questions to the nodes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -86,7 +87,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let stopped = world::stop_signal();
     let shell = Shell::new()?;
     let configured = LoadedGate::open(config).await?;
-    let folder = Repository::open(repository)?.folder;
+    let Repository { folder, format, .. } = Repository::open(repository)?;
+    let hooks = senders::serve(config.to_owned(), configured.state.clone(), format);
     for watched in [&configured.state, &folder] {
         redlatch_service::diagnostics::disk::watch(&shell.diagnostics, watched);
     }
@@ -118,6 +120,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
             biased;
             () = queue => {}
             () = rounds => {}
+            () = hooks => {}
             never = probes => match never {},
         }
         // Fails only if there is no supervisor.

@@ -15,6 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tonic::{Request, Response, Status};
 
 use crate::bench::Bench;
+use crate::world::{AGENT, GATE};
 
 /// The last report to the fake sentinel.
 #[derive(Default)]
@@ -168,4 +169,37 @@ async fn gate_watch_raises_an_alarm_if_git_bypasses_the_gate() {
     watch.until("git asks the git gate again");
     assert!(watch.page("/metrics").contains("redlatch_gate_is_asked 1\n"));
     bench.sentinel.until(0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_service_confirms_only_enrolled_senders_and_the_hook_works_without_it() {
+    let bench = Bench::new().await;
+    let commit = &bench.commits[1];
+    let reference = format!("refs/redlatch/candidate/{commit}");
+    let push = |signer| {
+        bench.bare(&["update-ref", "-d", &reference]).ok();
+        bench.push(&[&bench.candidate_option(signer, "repo", commit)], &format!("{commit}:{reference}"))
+    };
+    // This test reads no page of the service.
+    let watch = Watch::start(&bench, SocketAddr::from(([127, 0, 0, 1], 0)));
+    let key = bench.at("gate.tls.key");
+    let hidden = bench.at("hidden.key");
+    // The first push makes the service connect. Without the key, the hook cannot ask the nodes itself.
+    let passes_by_service = || {
+        push(AGENT).ok();
+        fs::rename(&key, &hidden).expect("moved");
+        let enrolled = push(AGENT);
+        push(GATE).refused("");
+        fs::rename(&hidden, &key).expect("moved back");
+        enrolled.code == 0
+    };
+    // The service must have read the key before it is hidden.
+    while !bench.at("state/senders.socket").exists() {
+        std::thread::yield_now();
+    }
+    // The hook does not wait for a service that is slow, or busy with the state.
+    assert!((0..50).any(|_| passes_by_service()));
+    push(GATE).refused("client_refused");
+    drop(watch);
+    push(AGENT).ok();
 }

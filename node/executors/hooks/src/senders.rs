@@ -1,0 +1,170 @@
+//! Checks who sends a candidate, evidence or a log. The gate's service makes this check for `pre-receive` if it can,
+//! because the service has its connections to the nodes already.
+//!
+//! ```text
+//!   pre-receive ── configuration, refs, push options ──▶ socket in the state folder ──▶ gate watch ──▶ nodes
+//! ```
+//!
+//! The service only confirms. After any other answer, or none, the hook makes all checks itself.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_base::{file, world};
+use redlatch_client::git::ObjectFormat;
+use redlatch_executor::config::{self, LoadedGate, file_digests};
+use redlatch_executor::queue::on_own_thread;
+use redlatch_gate::push::enrolled;
+use redlatch_gate::{GateError, Refused};
+use redlatch_terminal::output::note;
+use redlatch_types::Digest;
+use redlatch_types::records::{ActorKind, CandidatePushV1, ClientIdentityV1};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
+
+use super::update::{self, Push, STDIN_BYTES_MAX};
+
+/// The kinds of subjects that may push evidence.
+const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator, ActorKind::Runner];
+/// The kinds of subjects that may push logs. A worker is an agent.
+const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
+/// The kinds of subjects that may push candidates.
+const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
+/// The socket in the state folder. Another format of the question needs another name.
+const SOCKET: &str = "senders.socket";
+/// The service's only answer.
+const CONFIRMED: [u8; 9] = *b"confirmed";
+/// How long the hook waits for the service, and the service for the nodes.
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// Longest question, in bytes. The refs come before the options, so only options can be cut off.
+const QUESTION_BYTES_MAX: u64 = 4 * STDIN_BYTES_MAX;
+
+/// A gate with its connections, and the digests of its files.
+pub(super) type KeptGate = (LoadedGate, Vec<Option<Digest>>);
+
+/// Checks that the client may push this kind of ref to this repository. A majority of the nodes must confirm its
+/// enrolment. `subjects` keeps their answer for the other refs of this push. A landing names no client, so it fails.
+pub(super) async fn check(
+    configured: &mut LoadedGate,
+    request: &Push,
+    subjects: &mut Option<Vec<ClientIdentityV1>>,
+) -> Result<(), GateError> {
+    let (object, client, senders) = match request {
+        Push::Candidate(commit, client) => (commit, client, &CANDIDATE_SENDERS[..]),
+        Push::Evidence(blob, _, client) => (blob, client, &EVIDENCE_SENDERS[..]),
+        Push::Log(blob, _, client) => (blob, client, &LOG_SENDERS[..]),
+        Push::Landing(..) => return Err(Refused::ClientNotEnrolled.into()),
+    };
+    let identity = configured.gate.identity().clone();
+    let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
+    let record = signed.record();
+    let is_about_this = signed.scope().organism_id == identity.organism
+        && record.repository == identity.repository
+        && record.object.0 == object.bytes();
+    // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
+    let stored_subject = configured.stored_subjects().holder(signed.key());
+    let is_revoked = stored_subject.is_some_and(|it| it.revoked_at_optional.is_some());
+    if !is_about_this || is_revoked {
+        return Err(Refused::ClientNotEnrolled.into());
+    }
+    let subjects = match subjects {
+        Some(known) => known,
+        None => subjects.insert(configured.subjects().await?),
+    };
+    let client_subject = enrolled(subjects, signed.key(), senders, &identity.repository);
+    client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
+}
+
+/// Whether the service confirms all senders of this push, and that no earlier push or rollback is open.
+pub(super) async fn are_confirmed(config: &Path, stdin: &[u8], options: &[String]) -> bool {
+    let ask = async {
+        let folder = File::open(config::read(config).ok()?.state).ok()?;
+        let mut stream = UnixStream::connect(socket_in(&folder)).await.ok()?;
+        let config = config.canonicalize().ok()?;
+        // None of these parts can contain a zero byte.
+        let mut parts = vec![config.as_os_str().as_bytes(), stdin];
+        parts.extend(options.iter().map(String::as_bytes));
+        stream.write_all(&parts.join(&0)).await.ok()?;
+        stream.shutdown().await.ok()?;
+        let mut answer = [0; CONFIRMED.len()];
+        stream.read_exact(&mut answer).await.ok()?;
+        Some(answer)
+    };
+    world::timeout(TIMEOUT, ask).await.ok().flatten() == Some(CONFIRMED)
+}
+
+/// Answers the hooks, one after the other. It has a thread of its own, so that it delays no rollback. Never returns.
+pub(super) async fn serve(config: PathBuf, state: PathBuf, format: ObjectFormat) {
+    on_own_thread(async move || {
+        if let Err(error) = answer_hooks(&config, &state, format).await {
+            let socket = state.join(SOCKET);
+            note(&format!("redlatch: the hooks ask the nodes themselves: cannot use {}: {error}", socket.display()));
+        }
+    })
+    .await;
+    std::future::pending::<()>().await;
+}
+
+async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::Result<()> {
+    file::create_private_folder(state).map_err(io::Error::other)?;
+    let folder = File::open(state)?;
+    // An earlier service may have left its socket.
+    let _ = fs::remove_file(state.join(SOCKET));
+    let listener = UnixListener::bind(socket_in(&folder))?;
+    let mut kept = None;
+    loop {
+        let (mut stream, _) = listener.accept().await?;
+        let earlier = kept.take();
+        let answer = async {
+            let mut question = Vec::new();
+            (&mut stream).take(QUESTION_BYTES_MAX).read_to_end(&mut question).await.ok()?;
+            let requests = parse(&question, config, format)?;
+            let digests = file_digests(config).ok()?;
+            let mut configured = match earlier.filter(|(_, it)| *it == digests) {
+                Some((configured, _)) => configured,
+                None => LoadedGate::load(config).await.ok()?,
+            };
+            if confirms(&mut configured, &requests).await.ok()? {
+                stream.write_all(&CONFIRMED).await.ok()?;
+            }
+            Some::<KeptGate>((configured, digests))
+        };
+        kept = world::timeout(TIMEOUT, answer).await.ok().flatten();
+    }
+}
+
+/// The requests of a push. `None` if its hook has another configuration than this service.
+fn parse(question: &[u8], config: &Path, format: ObjectFormat) -> Option<Vec<Push>> {
+    let mut parts = question.split(|byte| *byte == 0);
+    if parts.next()? != config.canonicalize().ok()?.as_os_str().as_bytes() {
+        return None;
+    }
+    let updates = update::parse(parts.next()?, format).ok()?;
+    let options: Option<Vec<_>> = parts.map(|it| String::from_utf8(it.to_vec()).ok()).collect();
+    update::requests(updates, &options?).ok()
+}
+
+/// Asks the nodes what the hook would ask them. Keeps no answer for a later push.
+async fn confirms(configured: &mut LoadedGate, requests: &[Push]) -> Result<bool, GateError> {
+    configured.gate.catch_up().await?;
+    let mut subjects = None;
+    for request in requests {
+        check(configured, request, &mut subjects).await?;
+    }
+    let has_candidate = requests.iter().any(|it| matches!(it, Push::Candidate(..)));
+    Ok(!has_candidate || has_nothing_to_settle(configured).await)
+}
+
+/// Whether the gate is known to have no open claim and no open rollback.
+pub(super) async fn has_nothing_to_settle(configured: &LoadedGate) -> bool {
+    configured.is_settled() && configured.gate.rollbacks().await.is_ok_and(|it| it.is_empty())
+}
+
+/// A short path of the socket in an open folder. The kernel limits such a path to 107 bytes.
+fn socket_in(folder: &File) -> String {
+    format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd())
+}
