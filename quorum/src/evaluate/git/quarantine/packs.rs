@@ -4,6 +4,8 @@
 //! the ref of a candidate only if it has all objects of that candidate.
 
 use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use redlatch_types::Digest;
 
 use super::super::command::{Git, GitFault};
 use super::super::objects::ObjectId;
-use super::{CANDIDATES, EVIDENCE, LandingRefs, Quarantine, has_packs};
+use super::{CANDIDATES, EVIDENCE, LandingRefs, Quarantine, candidate_ref, has_packs};
 
 /// Most evidence files in memory. Each has at most 64 KiB.
 const FILES_KEPT: usize = 64;
@@ -68,11 +70,11 @@ impl Quarantine {
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
         let mut missing = Vec::new();
-        let mut updates = String::new();
+        let mut new_candidates = Vec::new();
         for candidate in candidates {
             let landing = LandingRefs { candidate, evidence: &[] };
             for reference in landing.missing_in(&mut objects).await? {
-                updates += &format!("update {reference} {candidate}\n");
+                new_candidates.push(candidate);
                 missing.push(reference);
             }
         }
@@ -86,10 +88,34 @@ impl Quarantine {
             return Ok(false);
         }
         index(&git, pack).await?;
-        git.run_with_input("update-ref", &["update-ref", "--stdin"], updates.as_bytes()).await?;
+        let mut objects = self.objects(&git, format)?;
+        for candidate in new_candidates {
+            // A pack need not contain the commit that its statement names.
+            objects.size("commit", candidate).await?;
+            create_ref(&git, candidate).map_err(|_| GitFault::Unreadable("refs"))?;
+        }
+        self.keep(objects);
         self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
         Ok(true)
     }
+}
+
+/// Writes the ref of a candidate as `git update-ref` does, under the same lock. That saves a process before each ballot.
+/// It fails in a clone with reftables, where `refs/heads` is a file.
+fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
+    if git.folder.join("refs/heads").is_file() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    let path = git.folder.join(candidate_ref(candidate));
+    let lock = path.with_extension("lock");
+    fs::create_dir_all(git.folder.join(CANDIDATES))?;
+    let mut file = File::create_new(&lock)?;
+    let written = file.write_all(format!("{candidate}\n").as_bytes()).and_then(|()| fs::rename(&lock, &path));
+    if written.is_err() {
+        // A lock that stays would block the fetch of this ref.
+        let _ = fs::remove_file(&lock);
+    }
+    written
 }
 
 /// Adds a pack to a clone. Git refuses it if an object is malformed, or names an object that the clone lacks.
@@ -108,7 +134,7 @@ async fn index(git: &Git, pack: &SignedPack) -> Result<(), GitFault> {
     if indexed.is_err() {
         for path in [path.with_extension("idx"), path] {
             // Git may have failed before it created the file.
-            let _ = std::fs::remove_file(path);
+            let _ = fs::remove_file(path);
         }
     }
     indexed

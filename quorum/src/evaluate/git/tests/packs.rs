@@ -50,7 +50,16 @@ async fn a_pack_replaces_the_fetches_of_a_commit_and_of_its_receipt() {
     let landing = LandingRefs { candidate: &object_id(&new), evidence: &evidence };
     assert_eq!(quarantine.evidence(landing, &evidence[0]).await.expect("known"), b"receipt");
     expect_approval(&evaluator(quarantine, Symlinks::Reject), &old, &new).await;
-    assert_eq!(world.starts()[3..], ["index-pack", "update-ref"]);
+    assert_eq!(world.starts()[3..], ["index-pack"]);
+}
+
+#[tokio::test]
+async fn a_pack_without_its_commit_creates_no_ref() {
+    let (world, quarantine, old) = verifier_with_base().await;
+    let other = world.commit(&[("a", b"two")], &[&old]);
+    let named = world.commit(&[("a", b"three")], &[&old]);
+    quarantine.receive(&signed(&named, objects_above(&world, &old, &other), &[])).await.expect_err("not offered");
+    assert!(!world.folder.path().join("quarantine/sha1.git/refs/redlatch/candidate").join(&named).exists());
 }
 
 #[tokio::test]
