@@ -64,8 +64,9 @@ impl Remote {
 
 /// The remote of the current branch, or else `origin`. `None` if the clone has neither.
 pub(crate) fn remote_of(git: &Git) -> Option<String> {
-    let remote = upstream(git, "remotename").filter(|it| it != ".").unwrap_or("origin".to_owned());
-    (url(git, &remote) != remote).then_some(remote)
+    // Git shows an upstream only if its remote is configured.
+    let followed = upstream(git, "remotename").filter(|it| it != ".");
+    followed.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
 }
 
 /// The path or URL that git uses for an address.
@@ -94,8 +95,21 @@ pub(crate) fn branch(
     address: &str,
     is_target: impl Fn(&str) -> bool,
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
+    branch_or_default(git, address, followed_ref(git).filter(|it| is_target(it)))
+}
+
+/// The remote's ref that the current branch follows.
+pub(crate) fn followed_ref(git: &Git) -> Option<String> {
+    upstream(git, "remoteref")
+}
+
+/// Like [`branch`], if the caller knows which protected branch the current one follows.
+pub(crate) fn branch_or_default(
+    git: &Git,
+    address: &str,
+    followed: Option<String>,
+) -> Result<(String, Option<Vec<u8>>), Failure> {
     let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
-    let followed = upstream(git, "remoteref").filter(|it| is_target(it));
     let listed = git.for_remote().line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
     // The clone may follow a branch that only another remote has.
     let mut heads = listed_refs(listed.as_bytes());
@@ -126,4 +140,29 @@ fn upstream(git: &Git, field: &str) -> Option<String> {
     let format = format!("--format=%(if)%(HEAD)%(then)%(upstream:{field})%(end)");
     let listed = git.line(&["for-each-ref", &format, "refs/heads/"]).ok()?;
     listed.lines().find(|it| !it.is_empty()).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    #[test]
+    fn finds_the_remote_of_an_upstream_in_one_call_and_ignores_an_unconfigured_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("a repository");
+        let run = |line: &str| git.run(&Vec::from_iter(line.split(' '))).expect("git runs");
+        run("checkout -b work");
+        run("-c user.name=a -c user.email=a@b commit --allow-empty -m a");
+        run("config branch.work.remote gated");
+        run("config branch.work.merge refs/heads/main");
+        assert_eq!(remote_of(&git), None);
+        run("remote add origin /srv/other.git");
+        assert_eq!(remote_of(&git).as_deref(), Some("origin"));
+
+        run("remote add gated /srv/gated.git");
+        let trace = folder.path().join("trace");
+        assert_eq!(remote_of(&git.clone().with("GIT_TRACE", &trace)).as_deref(), Some("gated"));
+        assert_eq!(std::fs::read_to_string(trace).expect("a trace").matches("built-in: git").count(), 1);
+    }
 }

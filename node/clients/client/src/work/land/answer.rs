@@ -24,10 +24,10 @@ pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
         let near = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
         near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
     };
-    let gated = resolved(clone::url(git, remote));
+    let gated = clone::url(git, remote);
+    let origin = if remote == "origin" { gated.clone() } else { clone::url(git, "origin") };
     // Without such a remote, `clone::url` returns the name itself.
-    let origin = Some(clone::url(git, "origin")).filter(|it| it != "origin").map(resolved);
-    Addresses { gated, origin }
+    Addresses { gated: resolved(gated), origin: Some(origin).filter(|it| it != "origin").map(resolved) }
 }
 
 /// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.

@@ -52,13 +52,17 @@ impl<'a> Target<'a> {
         let Caller { client, signer, rules } = caller;
         let git = Git::in_folder(&arguments.source).with_lazy_fetch();
         let find_branch = || -> Result<_, Failure> {
-            let remote = Remote::find(client, (signer, rules), &git, arguments.repository.as_ref(), &arguments.repo)?;
+            let (remote, followed) = together(
+                || Remote::find(client, (signer, rules), &git, arguments.repository.as_ref(), &arguments.repo),
+                || arguments.reference.is_empty().then(|| clone::followed_ref(&git)).flatten(),
+            );
+            let remote = remote?;
             if !arguments.reference.is_empty() {
                 return Ok((remote, arguments.reference.clone(), None));
             }
             let protection = rules.constitution.protection_of(&remote.name);
-            let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
-            let (reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
+            let followed = followed.filter(|it| arguments.pull_request.is_none() && protection.covers(it));
+            let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, followed)?;
             Ok((remote, reference, listed_head))
         };
         let (found, (named, was_shallow)) =
