@@ -126,6 +126,19 @@ fn a_verifier_gets_a_small_change_in_the_pack_of_the_gate() {
     });
 }
 
+#[test]
+fn a_verifier_fetches_a_repository_when_it_is_admitted() {
+    let organism = Organism::start("admitted-fetch");
+    let clone = Checkout::new(organism.path("web").into(), organism.organism_folder());
+    let bare = organism.bare().with_file_name("web.git").display().to_string();
+    clone.git(&format!("clone -q --bare . {bare}"));
+    clone.json("operator", &format!("admit web-gate --new gate --repository web={bare} --for agent"));
+    let data = organism.organism_folder().join(format!("verifiers/v1/data/repositories/{}", Digest::of(b"web")));
+    let history = data.join("quarantine/sha1.git/refs/redlatch/history");
+    let fetched = eventually("the history is fetched", STEP_TIMEOUT, || std::fs::read_to_string(&history).ok());
+    assert_eq!(fetched.trim(), clone.git("rev-parse HEAD").trim());
+}
+
 fn a_repeat_says_why_it_cannot_land(organism: &Organism, clone: &Checkout, requests: [&str; 4]) {
     let [ancestor, squashed, conflicting, failing] =
         requests.map(|it| clone.json("agent", &format!("queue show {it}")));
