@@ -63,7 +63,13 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
 
     let mut propose = clone.command("operator", "propose check other --try --command ls");
     Answer::of(&mut propose).assert_exit(0, &["WARNING: check other does not test the commit"]);
-    assert!(clone.approve().contains("check other DOES NOT TEST THE COMMIT"));
+    let shown = clone.approve();
+    assert!(
+        shown.contains("check other DOES NOT TEST THE COMMIT") && shown.contains("checkout: an overlay"),
+        "{shown}"
+    );
+    clone.commit("code.sh", "true\n");
+    land("notes", "4", "check other: passed");
     stop(again);
 }
 

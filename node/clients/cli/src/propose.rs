@@ -327,12 +327,10 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
         _ => return proposal.submit(&change, common).await,
     };
     let client = common.client("operator")?;
-    let try_check = async |check: &_| {
-        let result = trial::try_check(&client, check, common.dir.as_deref()).await?;
-        trial::report(&result);
-        Ok(result.verdict)
-    };
-    let answer = client.propose_tried(check, try_check, proposal.terms()).await?;
+    let try_check = async |check: &_| trial::try_check(&client, check, common.dir.as_deref()).await;
+    let (check, result) = client.choose_checkout(check, try_check).await?;
+    trial::report(&result);
+    let answer = client.propose_tried(&check, async |_: &_| Ok(result.verdict), proposal.terms()).await?;
     common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 

@@ -11,6 +11,9 @@ pub const FILE: &str = "trial.json";
 /// How a further line of a trial's text begins if it is a warning.
 pub(crate) const WARNING: &str = "WARNING: ";
 
+/// The last line of a trial's text if the command has run in an overlay.
+pub(crate) const USED_OVERLAY: &str = "the command has run in an overlay of the checkout, which is faster than a copy";
+
 /// The result of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
@@ -34,6 +37,11 @@ enum Verdict {
 }
 
 impl Trial {
+    /// Whether the command has run in an overlay of the checkout.
+    pub fn has_used_overlay(&self) -> bool {
+        self.text.lines().next_back() == Some(USED_OVERLAY)
+    }
+
     /// The last trial in the folder of a development organism.
     pub fn stored(organism: &Path) -> Option<Trial> {
         serde_json::from_slice(&std::fs::read(organism.join(FILE)).ok()?).ok()

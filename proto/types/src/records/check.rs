@@ -47,7 +47,8 @@ pub struct CheckV1 {
     #[n(5)]
     pub runners: Vec<SubjectId>,
     /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes one.
-    /// From feature level 11 on, the list can end with the check's options: `/protection=WORD`, and then `/tries=NUMBER`.
+    /// From feature level 11 on, the list can end with the check's options, in this order: `/protection=WORD`,
+    /// `/tries=NUMBER` and `/checkout=overlay`.
     #[n(6)]
     pub defining_paths: Vec<Text>,
     /// Its setup and its tests. Not encoded if empty, as in every check below feature level 10.
@@ -155,8 +156,8 @@ pub enum BadCheck {
     SetupHosts,
     /// The options among `defining_paths`.
     #[error(
-        "its paths can end with /protection=scripts or /protection=report, unless the forge's CI runs it, and then with \
-         /tries=1 to /tries={CHECK_TRIES_MAX}"
+        "its paths can end with /protection=scripts or /protection=report, then with /tries=1 to /tries={CHECK_TRIES_MAX}, \
+         and then with /checkout=overlay; if the forge's CI runs it, it can have only tries"
     )]
     Options,
 }
@@ -213,10 +214,11 @@ impl CheckV1 {
 
     fn has_valid_options(&self) -> bool {
         let options = self.options();
+        let needs_sandbox = options.protection != TestProtection::Paths || options.allows_overlay;
         let written = self.defining_paths.iter().map(Text::as_str).skip_while(|it| !CheckOptions::is_entry(it));
         written.eq(options.entries())
             && options.tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
-            && (options.protection == TestProtection::Paths || self.terms.ci_optional.is_none())
+            && (!needs_sandbox || self.terms.ci_optional.is_none())
     }
 }
 
@@ -394,6 +396,7 @@ mod tests {
         let (name, folder) = (|| Text::lossy("test.yml"), ".github/workflows");
         for (ci, path, expected) in [
             (ForgeCiV1::GithubWorkflow(name()), folder, None),
+            (ForgeCiV1::GithubWorkflow(name()), "/checkout=overlay", Some(BadCheck::Options)),
             (ForgeCiV1::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
             (ForgeCiV1::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
             (ForgeCiV1::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
@@ -449,7 +452,8 @@ mod tests {
 
     #[test]
     fn options_end_the_defining_paths_in_one_spelling_and_match_no_path() {
-        let valid = check(&["a", "/protection=report", "/tries=5"]);
+        let valid = check(&["a", "/protection=report", "/tries=5", "/checkout=overlay"]);
+        assert_eq!(check(&["/checkout=overlay", "/tries=2"]).validate(), Err(BadCheck::Options));
         assert_eq!((valid.validate(), valid.first_defining(["b"])), (Ok(()), None));
         for paths in [&["/tries=2", "a"][..], &["/tries=0"], &["/tries=6"], &["/tries=02"], &["/protection=paths"]] {
             assert_eq!(check(paths).validate(), Err(BadCheck::Options), "{paths:?}");

@@ -1,4 +1,4 @@
-//! The options of a named check from feature level 11 on: how it protects its tests, and its tries.
+//! The options of a named check from feature level 11 on: how it protects its tests, its tries, and its checkout.
 //!
 //! Released programs build [`CheckV1`], so it cannot get new members. Each option is therefore an entry of its defining
 //! paths, such as `/tries=3`. No pattern begins with a slash. An older runner takes such an entry for a pattern that
@@ -13,6 +13,7 @@ use super::check::CheckV1;
 
 const PROTECTION_KEY: &str = "/protection=";
 const TRIES_KEY: &str = "/tries=";
+const OVERLAY_ENTRY: &str = "/checkout=overlay";
 
 words! {
     /// How a check notices that a landing weakens its tests. Each value includes the lower ones.
@@ -34,15 +35,23 @@ pub struct CheckOptions {
     pub protection: TestProtection,
     /// How often the check may run for one tree before persons decide. `None`: tries are neither made nor counted.
     pub tries: Option<u8>,
+    /// Whether a runner may give the command an overlay of the checkout in place of a copy.
+    pub allows_overlay: bool,
 }
 
 impl CheckOptions {
     /// The options of every check below feature level 11.
     pub const NONE: CheckOptions = CheckOptions::new(TestProtection::Paths, None);
 
-    /// Options with these values.
+    /// Options with these values, for a check that gets a copy of the checkout.
     pub const fn new(protection: TestProtection, tries: Option<u8>) -> CheckOptions {
-        CheckOptions { protection, tries }
+        CheckOptions { protection, tries, allows_overlay: false }
+    }
+
+    /// The same options, with or without the permission for an overlay.
+    #[must_use]
+    pub const fn with_overlay(self, allows_overlay: bool) -> CheckOptions {
+        CheckOptions { allows_overlay, ..self }
     }
 
     /// The options among the defining paths of a check.
@@ -53,6 +62,8 @@ impl CheckOptions {
                 options.protection = protection;
             } else if let Some(Ok(tries)) = path.strip_prefix(TRIES_KEY).map(str::parse) {
                 options.tries = Some(tries);
+            } else if path == OVERLAY_ENTRY {
+                options.allows_overlay = true;
             }
         }
         options
@@ -60,14 +71,16 @@ impl CheckOptions {
 
     /// Whether an entry of the defining paths is an option, and no pattern.
     pub fn is_entry(path: &str) -> bool {
-        path.starts_with(PROTECTION_KEY) || path.starts_with(TRIES_KEY)
+        path.starts_with(PROTECTION_KEY) || path.starts_with(TRIES_KEY) || path == OVERLAY_ENTRY
     }
 
     /// The entries with which the defining paths of a check end.
     pub fn entries(self) -> Vec<String> {
         let protection = Some(self.protection).filter(|it| *it != TestProtection::Paths);
         let protection = protection.map(|it| format!("{PROTECTION_KEY}{it}"));
-        protection.into_iter().chain(self.tries.map(|it| format!("{TRIES_KEY}{it}"))).collect()
+        let tries = self.tries.map(|it| format!("{TRIES_KEY}{it}"));
+        let overlay = self.allows_overlay.then(|| OVERLAY_ENTRY.to_owned());
+        [protection, tries, overlay].into_iter().flatten().collect()
     }
 }
 
@@ -119,8 +132,8 @@ mod tests {
     fn reads_the_options_that_it_has_written() {
         assert_eq!(CheckOptions::NONE.entries(), [""; 0]);
         for protection in TestProtection::ALL {
-            for tries in [None, Some(3)] {
-                let options = CheckOptions::new(*protection, tries);
+            for (tries, allows_overlay) in [(None, false), (None, true), (Some(3), false), (Some(3), true)] {
+                let options = CheckOptions::new(*protection, tries).with_overlay(allows_overlay);
                 let entries = options.entries();
                 assert!(entries.iter().all(|it| CheckOptions::is_entry(it)));
                 assert_eq!(CheckOptions::among(entries.iter().map(String::as_str).chain(["tries=1"])), options);

@@ -18,11 +18,12 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
         term("  defined by", list(&it.defining_patterns())),
     ];
     shown.extend(check_terms(terms));
-    let CheckOptions { protection, tries, .. } = it.options();
+    let CheckOptions { protection, tries, allows_overlay, .. } = it.options();
     if it.reads_sources() {
         shown.push(term("  protection", format!("{protection}: {}", protection.meaning())));
     }
     shown.extend(tries.map(|tries| term("  tries", format!("{tries} for each tree; persons decide a later pass"))));
+    shown.extend(allows_overlay.then(|| term("  checkout", "an overlay, if the runner can mount one")));
     shown
 }
 

@@ -13,8 +13,8 @@ use redlatch_types::records::{CheckOptions, ForgeCiV1, TestProtection};
 pub(super) struct NamedCheck {
     /// Name of the check, such as test.
     name: Name,
-    /// The command, such as "make test". Without it, --report, --no-report and --tries change the check of this name.
-    #[arg(long, required_unless_present_any = ["remove", "ci", "report", "no_report", "tries"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    /// The command, such as "make test". Without it, --report, --no-report, --tries and --try change the check of this name.
+    #[arg(long, required_unless_present_any = ["remove", "ci", "report", "no_report", "tries", "is_tried"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     command: Option<String>,
     /// Remove the check.
     #[arg(long, conflicts_with = "command")]
@@ -65,6 +65,7 @@ pub(super) struct NamedCheck {
     #[arg(long)]
     lfs: bool,
     /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
+    /// If the check passes in an overlay of the checkout, runners use one in place of the slower copy.
     #[arg(long = "try", conflicts_with = "remove")]
     pub(super) is_tried: bool,
     #[command(flatten)]
@@ -133,7 +134,8 @@ impl NamedCheck {
             check = check_in_force(&check, common).await?;
         }
         let old = check.options();
-        Ok(check.with_options(CheckOptions::new(protection.unwrap_or(old.protection), tries.or(old.tries))))
+        let options = CheckOptions::new(protection.unwrap_or(old.protection), tries.or(old.tries));
+        Ok(check.with_options(options.with_overlay(old.allows_overlay)))
     }
 }
 

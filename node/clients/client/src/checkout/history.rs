@@ -2,9 +2,13 @@
 //!
 //! Candidates never get into the copy, and a sandbox does not see it. The copy only saves time: if a fetch fails with
 //! it, the copy is deleted and the clone fetches everything.
+//!
+//! A clone for an overlay gets hard links to the objects, in a folder beside it that the sandbox mounts read-only. Git
+//! never writes into an existing object file. So the copy can be updated or deleted while such a job runs.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,6 +24,10 @@ use crate::progress::Reporter;
 /// The ref of the default branch, in the copy and during a clone's fetch.
 const BRANCH: &str = "refs/redlatch/history";
 
+/// The folder beside a checkout that has the objects of the default branch, if the clone has only the newer ones. The
+/// clone names this folder in `.git/objects/info/alternates`. No command may own or write its files.
+pub const LINKED_HISTORY: &str = "history";
+
 /// The file that has the head of the copy, or nothing. It is written after each attempt to update the copy.
 const HEAD_FILE: &str = "head";
 
@@ -31,13 +39,19 @@ pub(crate) struct History {
     folder: PathBuf,
     source: String,
     format: ObjectFormat,
+    is_linked: bool,
 }
 
 impl History {
     /// The copy of `source` below `parent`. It is created at its first use.
     pub(crate) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
         let name = format!("history-{}-{}", format.digits(), Digest::of(source.as_bytes()));
-        History { folder: parent.join(name), source: source.to_owned(), format }
+        History { folder: parent.join(name), source: source.to_owned(), format, is_linked: false }
+    }
+
+    /// Says whether clones get [`LINKED_HISTORY`] in place of their own objects.
+    pub(crate) fn linked(self, is_linked: bool) -> History {
+        History { is_linked, ..self }
     }
 
     /// Gives an empty clone the objects of the default branch, and lets it `fetch`. The clone keeps no ref.
@@ -45,19 +59,34 @@ impl History {
         let Some((lock, head)) = blocking(|| self.open()) else {
             return fetch();
         };
-        let objects = |repository: &Path| repository.join(".git/objects");
-        let copied = blocking(|| copy_folder(&objects(&self.folder), &objects(clone.folder())));
+        let copied = blocking(|| self.seed(clone.folder()));
         drop(lock);
         // With this ref, git neither asks for these objects nor checks them again.
         if copied.is_ok() && clone.run(&["update-ref", BRANCH, &head]).is_ok() && fetch().is_ok() {
             return Ok(clone.run(&["update-ref", "-d", BRANCH]).map(drop)?);
         }
-        fs::remove_dir_all(clone.folder().join(".git")).map_err(|error| failed("empty the clone", &error))?;
+        for folder in [clone.folder().join(".git"), clone.folder().with_file_name(LINKED_HISTORY)] {
+            if folder.exists() {
+                fs::remove_dir_all(folder).map_err(|error| failed("empty the clone", &error))?;
+            }
+        }
         Git::init(clone.folder(), self.format)?;
         fetch()?;
         // The copy was the cause. A part that stays fails again, and is then deleted again.
         let _ = fs::remove_dir_all(&self.folder);
         Ok(())
+    }
+
+    fn seed(&self, clone: &Path) -> io::Result<()> {
+        let objects = |repository: &Path| repository.join(".git/objects");
+        if !self.is_linked {
+            return copy_folder(&objects(&self.folder), &objects(clone));
+        }
+        link_folder(&objects(&self.folder), &clone.with_file_name(LINKED_HISTORY))?;
+        let info = objects(clone).join("info");
+        fs::create_dir_all(&info)?;
+        let alternates = format!("../../../{LINKED_HISTORY}\n");
+        File::create(info.join("alternates"))?.write_all(alternates.as_bytes())
     }
 
     /// Updates the copy if that is due. Returns a lock against updates, and the head. `None` during an update by another
@@ -85,7 +114,7 @@ impl History {
     }
 }
 
-/// Copies each file. Hard links would let the account of a command own the files of the copy.
+/// Copies each file. Hard links in a clone would let the account of a command own the files of the copy.
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -93,6 +122,23 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
         let from = entry.path();
         let to = to.join(entry.file_name());
         if entry.file_type()?.is_dir() { copy_folder(&from, &to)? } else { fs::copy(from, to).map(drop)? }
+    }
+    Ok(())
+}
+
+/// Links each file, and lets the account of a command read it, whatever the umask.
+fn link_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    fs::set_permissions(to, Permissions::from_mode(0o755))?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let to = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            link_folder(&entry.path(), &to)?;
+        } else {
+            fs::hard_link(entry.path(), &to)?;
+            fs::set_permissions(to, Permissions::from_mode(0o444))?;
+        }
     }
     Ok(())
 }
@@ -105,13 +151,14 @@ mod tests {
     struct Source {
         folder: tempfile::TempDir,
         git: Git,
+        is_linked: bool,
     }
 
     impl Source {
         fn new() -> Source {
             let folder = tempfile::tempdir().expect("a folder");
             let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("a repository");
-            Source { folder, git }
+            Source { folder, git, is_linked: false }
         }
 
         /// A commit on top of HEAD, to which `reference` then points.
@@ -128,7 +175,7 @@ mod tests {
             let source = self.folder.path().to_string_lossy();
             let work = runner.join(commit.to_string());
             fs::create_dir(&work).expect("a folder");
-            let history = History::of(runner, &source, ObjectFormat::Sha1);
+            let history = History::of(runner, &source, ObjectFormat::Sha1).linked(self.is_linked);
             checkout::fetched(&work, &source, commit, ObjectFormat::Sha1, Some(&history), &Reporter::default())
                 .expect("a clone")
         }
@@ -158,6 +205,25 @@ mod tests {
 
         source.clone_with(runner.path(), &source.commit("refs/second"));
         assert!(!history.folder.exists());
+    }
+
+    #[test]
+    fn a_linked_clone_has_no_copy_of_the_history_and_survives_its_removal() {
+        let source = Source { is_linked: true, ..Source::new() };
+        let runner = tempfile::tempdir().expect("a folder");
+        let landed = source.commit(&source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch"));
+        let clone = source.clone_with(runner.path(), &source.commit("refs/first"));
+        let history = History::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
+        let has_landed = || clone.run(&["cat-file", "-e", &landed.to_string()]).is_ok();
+
+        // A damaged copy is removed, and the next clone gets no links.
+        file::replace_file(&history.folder.join(HEAD_FILE), &[b'1'; 40], Access::Private).expect("a file");
+        let second = source.clone_with(runner.path(), &source.commit("refs/second"));
+        assert!(!history.folder.exists() && !second.folder().with_file_name(LINKED_HISTORY).exists());
+        assert!(has_landed());
+
+        fs::remove_dir_all(clone.folder().with_file_name(LINKED_HISTORY)).expect("removed");
+        assert!(!has_landed());
     }
 
     #[test]

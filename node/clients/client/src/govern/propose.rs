@@ -21,6 +21,7 @@ mod evidence;
 mod forge;
 pub mod grants;
 mod mode;
+mod overlay;
 mod owners;
 mod refs;
 mod served_paths;

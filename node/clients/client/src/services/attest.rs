@@ -43,6 +43,7 @@ use crate::progress::Reporter;
 use children::Children;
 use pipes::{FailedWriter, Script};
 
+pub use crate::checkout::history::LINKED_HISTORY;
 pub use ci::{CiReader, CiResult};
 pub use hosts::Hosts;
 pub use isolated::{Artifacts, BuildOutput, Cache, Sandbox, Task, TaskEnd};

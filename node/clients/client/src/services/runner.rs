@@ -98,10 +98,9 @@ impl ProvenJob {
         attest: &'a Attest,
         protected_head: Option<Bytes>,
     ) -> Result<Workspace<'a>, Failure> {
-        let mut workspace = Workspace::fetch(sandbox, attest)?;
+        let mut workspace = Workspace::for_check(&self.job.check, sandbox, attest)?;
         workspace.ci = self.ci.clone();
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
-        workspace.terms = self.job.check.terms.clone();
         workspace.protection = Some(self.protection.clone());
         let is_fetched = |it: &Bytes| {
             self.job.requested_optional.is_none()
@@ -187,7 +186,7 @@ impl ProvenJob {
     }
 
     /// Runs the check. Returns the unsigned receipt, and the logs that it names.
-    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
+    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
@@ -197,6 +196,7 @@ impl ProvenJob {
             Ok((scopes, paths)) => (scopes, paths, self.check_build(workspace).await?),
             Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
+        workspace.is_watched = scripts::watched_files(check, &paths);
         let is_by_ci = check.terms.ci_optional.is_some();
         let obstacle = match obstacle {
             None if is_by_ci => self.ci_obstacle(workspace, &paths).await?,
@@ -397,7 +397,7 @@ impl Client {
         {
             proven.recent.reports.insert(check, base, report);
         }
-        let (receipt, logs) = proven.run(&workspace).await?;
+        let (receipt, logs) = proven.run(&mut workspace).await?;
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {
             let client = self.for_call().await?;

@@ -16,7 +16,7 @@ use crate::services::attest::isolated::Workspace;
 use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
 use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::services::attest::{Attest, Cache, Sandbox};
-use crate::trial_result::WARNING;
+use crate::trial_result::{USED_OVERLAY, WARNING};
 
 pub use crate::trial_result::{FILE, Trial};
 pub use redlatch_journal::summary::TrialVerdict;
@@ -63,15 +63,16 @@ pub async fn run(
     let branch = branch.trim_start_matches("refs/heads/");
     let id = hex::encode(id);
     let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);
-    let mut workspace = Workspace::fetch(sandbox, &attest)?;
-    workspace.terms = check.terms.clone();
+    let mut workspace = Workspace::for_check(check, sandbox, &attest)?;
+    workspace.is_watched = Box::new(|_, _| false);
     workspace.protection = Some(protection);
     workspace.test_protection = check.options().protection;
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
     let head = format!("{branch} ({id:.12})");
+    let last_line = if workspace.has_overlay { format!("\n{USED_OVERLAY}") } else { String::new() };
     let result = |verdict, text: String| Trial {
         check: check.digest().to_string(),
-        text: format!("check {} {text}", check.name),
+        text: format!("check {} {text}{last_line}", check.name),
         verdict,
     };
     let ran = workspace.run_other(workspace.commit(), Cache::None).await?;

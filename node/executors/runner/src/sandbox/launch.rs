@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use redlatch_base::file::{self, Access};
-use redlatch_client::attest::self_checking;
+use redlatch_client::attest::{LINKED_HISTORY, self_checking};
 use redlatch_client::client::random;
 use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
@@ -56,16 +56,27 @@ const VERSIONED: [&str; 2] = ["java", "python3"];
 /// The folders in which a command can write.
 const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
 /// Where a command finds its checkout, its own folder, the caches to read and to fill, its output, the files of a release,
-/// and the result of its setup.
-const MOUNTS: [&str; 7] = ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed"];
+/// the result of its setup, the objects of the default branch, and the list of the watched files.
+const MOUNTS: [&str; 9] =
+    ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/history", "/watched"];
+/// The lower layer of an overlay, among the files of a [`Launch`].
+const LOWER: &str = "lower";
 /// Where a sandbox with a proxy has the runner's program, which opens the socket.
 const RUNNER: &str = "/redlatch-runner";
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
 const FIRST_USER: u32 = 60_600;
-/// Runs inside: copies the checkout, adds the setup's result and the cache, runs the script, and keeps the home folder if
-/// that is asked for. A file of the commit is never replaced, and what the setup has put into the home folder is not kept.
-const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6
-umask 022 && mkdir "$work/tree" "$work/home" && cp -RP "$source/." "$work/tree" && cd "$work/tree" || exit
+/// Runs inside: copies the checkout with its history unless an overlay is there, adds the setup's result and the cache, runs
+/// the script, and keeps the home folder if that is asked for. A file of the commit is never replaced, and what the setup has
+/// put into the home folder is not kept.
+const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6 history=$7
+umask 022 && mkdir "$work/home" || exit
+if [ -d "$work/tree" ]; then
+    cd "$work/tree" || exit
+    [ -z "$history" ] || echo "$history" >.git/objects/info/alternates || exit
+else
+    mkdir "$work/tree" && cp -RP "$source/." "$work/tree" && cd "$work/tree" || exit
+    [ -z "$history" ] || { rm .git/objects/info/alternates && cp -RPf "$history/." .git/objects; } || exit
+fi
 [ -z "$installed" ] || tar -xf "$installed" -C "$work" --skip-old-files --delay-directory-restore || exit
 of_setup=$(ls -A "$work/home")
 copy_home() {
@@ -85,8 +96,35 @@ pub(super) struct Launch {
     pub(super) is_isolated: bool,
     /// The input of the first process, through which it sends the proxy's socket.
     pub(super) channel: Option<UnixStream>,
+    /// Comes before `own`, so that it is dropped first.
+    moved: Option<MovedTree>,
     /// Files that the command needs until its end.
     own: TempDir,
+}
+
+/// A checkout that lies alone in the lower layer of an overlay. Dropping this moves it back.
+///
+/// The overlay covers all of `/check`, because package managers make hard links from the home folder into the checkout.
+struct MovedTree {
+    origin: PathBuf,
+    path: PathBuf,
+}
+
+impl MovedTree {
+    fn new(tree: &Path, lower: &Path) -> io::Result<MovedTree> {
+        let path = lower.join("tree");
+        fs::create_dir(lower)?;
+        fs::rename(tree, &path)?;
+        Ok(MovedTree { origin: tree.to_owned(), path })
+    }
+}
+
+impl Drop for MovedTree {
+    fn drop(&mut self) {
+        if let Err(error) = fs::rename(&self.path, &self.origin) {
+            tracing::warn!(%error, "cannot move a checkout back from its overlay, so its job fails");
+        }
+    }
 }
 
 /// Everything of the host that a command can read.
@@ -100,7 +138,7 @@ pub(super) fn visible(config: &SandboxConfig, has_network: bool) -> Vec<PathBuf>
 }
 
 impl Launch {
-    /// Prepares a command for a copy of its tree. It begins with a copy of the cache `filled`, and fills `next`.
+    /// Prepares a command for a copy or an overlay of its tree. It begins with a copy of the cache `filled`, and fills `next`.
     pub(super) fn new(
         config: &SandboxConfig,
         is_isolated: bool,
@@ -123,10 +161,17 @@ impl Launch {
             }
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
+        if program.has_overlay && (filled.is_some() || program.installed.is_some()) {
+            renew_times(tree)?;
+        }
+        let moved = program.has_overlay.then(|| MovedTree::new(tree, &own.path().join(LOWER))).transpose()?;
+        let history = Some(parent.join(LINKED_HISTORY)).filter(|it| it.is_dir());
         let mut launch =
-            Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, own };
+            Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, moved, own };
+        let tree = launch.moved.as_ref().map_or(tree, |it| it.path.as_path());
         // In the order of `MOUNTS`.
-        let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, program.installed.as_deref()]
+        let [installed, history, watched] = [&program.installed, &history, &program.watched].map(Option::as_deref);
+        let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, installed, history, watched]
             .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
         if is_isolated {
@@ -135,7 +180,8 @@ impl Launch {
             }
             launch.bubblewrap(config, program, &host)?;
         }
-        let [source, work, filled, next, output, files, installed] = inside.map(Option::unwrap_or_default);
+        let [source, work, filled, next, output, files, installed, history, watched] =
+            inside.map(Option::unwrap_or_default);
         let installed = if program.is_setup { PathBuf::new() } else { installed };
         let mut script = if program.is_check {
             self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
@@ -149,8 +195,11 @@ impl Launch {
             script = format!("(\n{script}\n); code=$?\n{finally}\nexit $code");
         }
         launch.set_variables(config, program, &work, &output, &files);
+        if program.watched.is_some() {
+            launch.variables.insert("REDLATCH_WATCHED".to_owned(), watched.display().to_string());
+        }
         launch.add(["/bin/sh", "-c", ENTER, "sh", &(program.before.clone() + &script)]);
-        launch.add([source, work, filled, next, installed]);
+        launch.add([source, work, filled, next, installed, history]);
         Ok(launch)
     }
 
@@ -192,7 +241,24 @@ impl Launch {
         self.words.extend(words.into_iter().map(Into::into));
     }
 
-    fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 7]) -> io::Result<()> {
+    /// Begins an outer sandbox that only adds a folder in memory for the changes of the overlay, and returns that folder.
+    /// Bubblewrap's own `--tmp-overlay` has no limit on its size.
+    fn memory_folder(&mut self, config: &SandboxConfig) -> io::Result<PathBuf> {
+        let folder = self.own.path().canonicalize()?.join("memory");
+        let size = config.disk_bytes_max.to_string();
+        self.add([program("bwrap")?]);
+        self.add(["--die-with-parent", "--dev-bind", "/", "/", "--size", &size, "--tmpfs"]);
+        self.add([&folder]);
+        for (mode, name) in [("1777", "upper"), ("0700", "work")] {
+            self.add(["--perms", mode, "--dir"]);
+            self.add([folder.join(name)]);
+        }
+        self.add(["--"]);
+        Ok(folder)
+    }
+
+    fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 9]) -> io::Result<()> {
+        let memory = command.has_overlay.then(|| self.memory_folder(config)).transpose()?;
         let has_proxy = command.proxy.is_some();
         let has_network = (config.network || command.has_network) && !has_proxy;
         self.add([program("bwrap")?]);
@@ -217,6 +283,10 @@ impl Launch {
             self.own_file("hosts", &hosts_file(config))?;
         }
         self.own_mounts(host)?;
+        if let Some(memory) = memory {
+            self.add(["--overlay-src".into(), self.own.path().join(LOWER)]);
+            self.add(["--overlay".into(), memory.join("upper"), memory.join("work"), "/check".into()]);
+        }
         if has_proxy {
             self.add([Path::new("--ro-bind"), &own_program()?, Path::new(RUNNER)]);
         }
@@ -276,7 +346,7 @@ impl Launch {
     }
 
     /// Takes the host's path for each of [`MOUNTS`].
-    fn own_mounts(&mut self, host: &[Option<PathBuf>; 7]) -> io::Result<()> {
+    fn own_mounts(&mut self, host: &[Option<PathBuf>; 9]) -> io::Result<()> {
         let user = self.user.unwrap_or(geteuid().as_raw());
         let group = self.user.unwrap_or(getegid().as_raw());
         self.own_file("passwd", &format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"))?;
@@ -338,6 +408,17 @@ fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<(
 /// Makes this process the owner of a checkout again, after a command has read it. Git refuses that of another account.
 pub(crate) fn take_back(tree: &Path) -> io::Result<()> {
     if is_host_root() { give_to(0, [tree].into_iter()) } else { Ok(()) }
+}
+
+/// Makes each file of a checkout as new as in a copy. Otherwise a kept file could be older than a result that another commit
+/// has left in the cache, and a build tool would use that result.
+fn renew_times(tree: &Path) -> io::Result<()> {
+    let mut find = Command::new(program("find")?);
+    find.arg(tree).arg("-exec").arg(program("touch")?).args(["-h", "-m", "{}", "+"]);
+    if !find.status()?.success() {
+        return Err(io::Error::other("cannot set the times of the checkout's files"));
+    }
+    Ok(())
 }
 
 /// A program of the system. The variables of a command do not choose it.

@@ -3,6 +3,8 @@
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only
 //!   /artifacts, for a release                 read-only
+//!   /check/tree                               a copy of the checkout, or an overlay whose changes are in memory
+//!   /history, for an overlay                  read-only
 //!   /check, /tmp, /var/tmp, /dev/shm          in memory, of limited size, gone at the end
 //!   processes, network, IPC                   namespaces of its own
 //!   listed hosts                              through the proxy, on one socket
@@ -15,6 +17,7 @@ mod cgroup;
 mod launch;
 mod log;
 mod observe;
+mod overlay;
 mod setup;
 pub(crate) mod socket;
 #[cfg(test)]
@@ -48,6 +51,7 @@ use cgroup::Cgroups;
 use launch::Launch;
 pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
+use overlay::Checkout;
 
 /// How long the trial of the sandbox may take.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -61,8 +65,12 @@ const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_
 
 /// A check, or the program of a worker or reviewer.
 pub(crate) struct Program {
-    /// The checkout. The command gets a copy.
+    /// The checkout. The command cannot change it.
     pub(crate) tree: PathBuf,
+    /// Whether the command gets an overlay of the checkout in place of a copy.
+    pub(crate) has_overlay: bool,
+    /// The list of the files whose reads are observed, with NUL after each path.
+    pub(crate) watched: Option<PathBuf>,
     pub(crate) command: String,
     /// Lines of the shell that run before the command.
     pub(crate) before: String,
@@ -102,6 +110,8 @@ impl Program {
     pub(crate) fn new(tree: &Path, command: &str, time_limit: Duration) -> Program {
         Program {
             tree: tree.to_owned(),
+            has_overlay: false,
+            watched: None,
             command: command.to_owned(),
             before: String::new(),
             after: None,
@@ -212,7 +222,7 @@ fn invalid(path: &Path, what: &str) -> Failure {
 }
 
 /// The sandbox of a runner.
-pub struct Bubblewrap(Arc<Shared>);
+pub struct Bubblewrap(Arc<Shared>, Checkout);
 
 struct Shared {
     config: SandboxConfig,
@@ -247,7 +257,7 @@ impl Bubblewrap {
             folder.map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
         let cgroups = Cgroups::delegated();
         tracing::info!(is_isolated, has_cgroup = cgroups.is_some(), "the sandbox is ready");
-        Ok(Bubblewrap(Arc::new(Shared {
+        let shared = Shared {
             setups: setup::Store::new(data, &config),
             dialer: Arc::new(Dialer::new(&config.private_addresses)?),
             config,
@@ -255,7 +265,8 @@ impl Bubblewrap {
             folder,
             cgroups,
             caches: Mutex::default(),
-        })))
+        };
+        Ok(Bubblewrap(Arc::new(shared), Checkout::default()))
     }
 
     /// Whether commands reach only what a proxy permits.
@@ -276,7 +287,9 @@ impl Bubblewrap {
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
-        let end = self.supervise(program).await;
+        // A setup is observed by the times of all files, and an overlay would have to copy each one for that.
+        let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
+        let end = self.supervise(Program { has_overlay, ..program }).await;
         end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 
@@ -412,5 +425,9 @@ impl Sandbox for Bubblewrap {
 
     fn observer(&self) -> Option<&dyn Observer> {
         Some(self)
+    }
+
+    fn with_overlay(&self) -> Option<&dyn Sandbox> {
+        Some(self.overlay()?)
     }
 }

@@ -1,14 +1,16 @@
 //! Runs a check, and sees which files it reads, what it prints, and which reports it writes.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
+use std::fs::{File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::future::BoxFuture;
 use redlatch_client::attest::{Hosts, Observed, ObservedRun, Observer, Setup, Task};
 use redlatch_client::{ExitCode, Failure};
+use tempfile::NamedTempFile;
 
 use super::launch::quoted;
 use super::{Bubblewrap, Program};
@@ -23,16 +25,19 @@ impl Observer for Bubblewrap {
         hosts: &'a Hosts,
         setup: Option<&'a Setup>,
         wants_report: bool,
+        watched: Option<&'a [String]>,
     ) -> BoxFuture<'a, Result<ObservedRun, Failure>> {
         Box::pin(async move {
             let failed = |error: io::Error| Failure::new(ExitCode::Error, format!("cannot observe a check: {error}"));
-            let records = tempfile::NamedTempFile::new_in(self.0.folder.path()).map_err(failed)?;
+            let records = NamedTempFile::new_in(self.0.folder.path()).map_err(failed)?;
+            let watched = watched.map(|it| write_list(self.0.folder.path(), it)).transpose().map_err(failed)?;
             let printed = Arc::new(Mutex::default());
             let argument = if wants_report { "report" } else { "reads" };
             let check = Program {
                 before: format!("redlatch_hook={}\n{FUNCTIONS}\nredlatch_before {argument}\n", quoted(NODE_HOOK)),
                 finally: Some(format!("redlatch_after {argument}")),
                 output: Some(records.path().to_owned()),
+                watched: watched.as_ref().map(|it| it.path().to_owned()),
                 whole_log: wants_report.then(|| Arc::clone(&printed)),
                 ..Program::of_task(task)
             };
@@ -47,6 +52,14 @@ impl Observer for Bubblewrap {
     }
 }
 
+/// A new file with these paths, which the account of a command can read.
+fn write_list(folder: &Path, paths: &[String]) -> io::Result<NamedTempFile> {
+    let mut list = NamedTempFile::new_in(folder)?;
+    list.as_file().set_permissions(Permissions::from_mode(0o644))?;
+    list.write_all(String::from_iter(paths.iter().map(|it| format!("./{it}\0"))).as_bytes())?;
+    Ok(list)
+}
+
 /// The command can write this file too, so nothing in it is trusted. If it is cut, its last report is too large.
 fn read_records(path: &Path) -> io::Result<Observed> {
     let mut bytes = Vec::new();
@@ -57,7 +70,7 @@ fn read_records(path: &Path) -> io::Result<Observed> {
             ([b'p'], reads) => *reads = Some(BTreeMap::new()),
             ([b'r', read @ ..], Some(reads)) => {
                 let read = String::from_utf8_lossy(read);
-                reads.extend(read.split_once(' ').and_then(|(at, path)| Some((path.to_owned(), at.parse().ok()?))));
+                reads.extend(read.split_once(" ./").and_then(|(at, path)| Some((path.to_owned(), at.parse().ok()?))));
             }
             ([b'f', content @ ..], _) if !content.is_empty() => observed.files.push(content.to_vec()),
             _ => {}

@@ -3,11 +3,21 @@
 #
 # The second one writes records into the output, each with a letter first and NUL last: `p` if the file system shows reads,
 # `r` with the time and the path of each file that was read, and `f` with the content of each report.
-redlatch_own=${PWD%/*} redlatch_output=${REDLATCH_OUTPUT:?}
-unset REDLATCH_OUTPUT
+redlatch_own=${PWD%/*} redlatch_output=${REDLATCH_OUTPUT:?} redlatch_list=${REDLATCH_WATCHED:-}
+unset REDLATCH_OUTPUT REDLATCH_WATCHED
 
 redlatch_files() {
     find . \( -name .git -o -name node_modules -o -name .venv -o -name .tox -o -name .nox \) -prune -o -type f "$@"
+}
+
+# The files whose reads are observed. An overlay records no read of a file until a change, such as `touch`, has copied it.
+redlatch_watched() {
+    if [ -n "$redlatch_list" ]; then
+        find -files0-from "$redlatch_list" -maxdepth 0 -regextype posix-extended \
+            ! -regex '.*/(node_modules|\.venv|\.tox|\.nox)(/.*)?' -type f "$@"
+    else
+        redlatch_files "$@"
+    fi
 }
 
 # pytest gets an option, and a plugin that replaces the option by a file for each run. pytest finds the plugin by its entry
@@ -70,14 +80,14 @@ redlatch_enable_reports() {
 # Takes `report` if test tools are to write reports.
 redlatch_before() {
     [ "$1" != report ] || redlatch_enable_reports
-    echo >"$redlatch_own/probe" && touch -a -d @1 "$redlatch_own/probe" && redlatch_files -exec touch -a -d @1 {} + &&
+    echo >"$redlatch_own/probe" && touch -a -d @1 "$redlatch_own/probe" && redlatch_watched -exec touch -a -d @1 {} + &&
         cat "$redlatch_own/probe" >/dev/null
     return 0
 }
 
 redlatch_after() {
     find "$redlatch_own/probe" -newerat @2 -printf 'p\0'
-    redlatch_files -newerat @2 -printf 'r%A@ %P\0'
+    redlatch_watched -newerat @2 -printf 'r%A@ %p\0'
     [ "$1" = report ] || return 0
     # shellcheck disable=SC2016 # The inner shell expands $file.
     {

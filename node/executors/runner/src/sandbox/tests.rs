@@ -1,5 +1,6 @@
 //! Runs commands in the real sandbox.
 
+mod overlay;
 mod setup;
 
 use super::*;

@@ -12,7 +12,7 @@ use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
 use redlatch_terminal::Common;
-use redlatch_types::records::{CheckV1, GateReceiptV1, Text, candidate_digest};
+use redlatch_types::records::{CheckOptions, CheckV1, GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
 use tokio::process::{Child, Command};
 
@@ -284,6 +284,7 @@ fn long_branch(commits: u32) -> String {
     (0..commits).map(commit).collect()
 }
 
+/// It allows an overlay, as after `redlatch propose check --try`.
 fn empty_check() -> Result<CheckV1, Failure> {
     Ok(CheckV1 {
         repository: name(REPOSITORY)?,
@@ -292,7 +293,7 @@ fn empty_check() -> Result<CheckV1, Failure> {
         command: Text::lossy("echo ok"),
         time_limit_seconds: 600,
         runners: vec!["runner".parse().map_err(failed)?],
-        defining_paths: Vec::new(),
+        defining_paths: CheckOptions::NONE.with_overlay(true).entries().iter().map(|it| Text::lossy(it)).collect(),
         terms: redlatch_types::records::CheckTermsV1::default(),
     })
 }

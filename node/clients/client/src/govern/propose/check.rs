@@ -37,7 +37,7 @@ pub struct Check {
     /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
     pub runners: Vec<String>,
     /// Patterns of the files and folders that define the check. From feature level 11 on, the list can end with
-    /// `/protection=scripts` or `/protection=report`, and then with `/tries=NUMBER`.
+    /// `/protection=scripts` or `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,
     /// The command that installs the dependencies, with the network. Empty: none.
@@ -132,7 +132,7 @@ impl Check {
         Ok(check)
     }
 
-    /// How the check protects its tests, and its tries.
+    /// How the check protects its tests, its tries, and its checkout.
     pub fn options(&self) -> CheckOptions {
         CheckOptions::among(self.paths.iter().map(String::as_str))
     }
@@ -291,7 +291,7 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         }
         if in_force.feature_level < TEAM_LEVEL && check.has_options() {
             return Err(format!(
-                "check {name}: a report and tries need feature level {TEAM_LEVEL}: run redlatch raise-level first"
+                "check {name}: a report, tries and an overlay need feature level {TEAM_LEVEL}: run redlatch raise-level first"
             ));
         }
         if in_force.feature_level < TEAM_LEVEL && check.terms.has_long_hosts() {

@@ -12,7 +12,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_types::records::{
-    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
+    BlockScopeV1, BlockV1, CheckTermsV1, CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
     candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
@@ -67,7 +67,16 @@ pub trait Sandbox: Send + Sync {
     fn observer(&self) -> Option<&dyn Observer> {
         None
     }
+
+    /// The same sandbox, but its commands get an overlay of the checkout in place of a copy. It also shows them the folder
+    /// [`LINKED_HISTORY`](super::LINKED_HISTORY). `None` if this host cannot mount an overlay.
+    fn with_overlay(&self) -> Option<&dyn Sandbox> {
+        None
+    }
 }
+
+/// Selects files of a commit by their mode and path.
+pub(crate) type FileFilter = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 
 /// A command, and its checkout.
 #[derive(Clone, Copy, Debug)]
@@ -161,6 +170,10 @@ pub(crate) struct Workspace<'a> {
     pub(crate) terms: CheckTermsV1,
     /// Says what the sandbox observes.
     pub(crate) test_protection: TestProtection,
+    /// Whether commands get an overlay of the checkout.
+    pub(crate) has_overlay: bool,
+    /// The files whose reads an overlay must show. The sandbox has to copy each of them.
+    pub(crate) is_watched: FileFilter,
     /// Says which tags the checkout gets. Without it no tag counts as protected.
     pub(crate) protection: Option<ProtectionV1>,
     /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
@@ -180,6 +193,22 @@ impl<'a> Workspace<'a> {
     /// # Errors
     /// [`Failure`] if the repository does not answer. Another runner may reach it.
     pub(crate) fn fetch(sandbox: &'a dyn Sandbox, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
+        Workspace::fetch_for(sandbox, false, attest)
+    }
+
+    /// Like [`Workspace::fetch`], with the terms of a named check, and with an overlay if the check allows one.
+    pub(crate) fn for_check(
+        check: &CheckV1,
+        sandbox: &'a dyn Sandbox,
+        attest: &'a Attest,
+    ) -> Result<Workspace<'a>, Failure> {
+        let overlay = if check.options().allows_overlay { sandbox.with_overlay() } else { None };
+        let mut workspace = Workspace::fetch_for(overlay.unwrap_or(sandbox), overlay.is_some(), attest)?;
+        workspace.terms = check.terms.clone();
+        Ok(workspace)
+    }
+
+    fn fetch_for(sandbox: &'a dyn Sandbox, has_overlay: bool, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
         let name = attest.repository.clone().ok_or_else(|| Failure::usage("the repository has no name"))?;
         let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
         let folder = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
@@ -188,7 +217,7 @@ impl<'a> Workspace<'a> {
             &attest.repo,
             &id,
             format,
-            Some(&History::of(sandbox.folder(), &attest.repo, format)),
+            Some(&History::of(sandbox.folder(), &attest.repo, format).linked(has_overlay)),
             &Reporter::default(),
         )
         .err();
@@ -211,6 +240,8 @@ impl<'a> Workspace<'a> {
             build: None,
             terms: CheckTermsV1::default(),
             test_protection: TestProtection::Paths,
+            has_overlay,
+            is_watched: Box::new(|_, _| true),
             protection: None,
             setup_cache: None,
             ci: None,
@@ -441,7 +472,7 @@ impl<'a> Workspace<'a> {
             self.check_out(id, landed).await.map(|note| (setup, note))
         };
         let ((setup_end, mut run, seen), note) = match prepared.await {
-            Ok((setup, note)) => (self.run_task(setup, &hosts, cache).await?, note),
+            Ok((setup, note)) => (self.run_task(id, setup, &hosts, cache).await?, note),
             // An outage says nothing about the commit.
             Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
@@ -467,8 +498,17 @@ impl<'a> Workspace<'a> {
         Ok(Ran { receipt: receipt(attest, command, candidate, found, run.environment), log: run.log, seen })
     }
 
+    /// The paths of the watched files of a commit.
+    async fn watched(&self, id: &ObjectId) -> Result<Vec<String>, Failure> {
+        let listing = self.list(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
+        // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
+        let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
+        Ok(entries.filter(|(mode, path)| (self.is_watched)(mode, path)).map(|(_, path)| path.to_owned()).collect())
+    }
+
     async fn run_task(
         &self,
+        id: &ObjectId,
         setup: Option<(&dyn Setups, Setup)>,
         hosts: &Hosts,
         cache: Cache,
@@ -480,7 +520,9 @@ impl<'a> Workspace<'a> {
             (Some(observer), setup) => {
                 let wants_report = self.test_protection == TestProtection::Report;
                 let setup = setup.as_ref().map(|(_, it)| it);
-                let (setup_end, end, observed) = observer.run_observed(task, hosts, setup, wants_report).await?;
+                let watched = if self.has_overlay { Some(self.watched(id).await?) } else { None };
+                let (setup_end, end, observed) =
+                    observer.run_observed(task, hosts, setup, wants_report, watched.as_deref()).await?;
                 (setup_end, end, Seen::of(observed, wants_report))
             }
             (None, Some((setups, setup))) => {

@@ -25,12 +25,14 @@ pub type ObservedRun = (Option<SetupEnd>, TaskEnd, Observed);
 /// A sandbox that can observe a check.
 pub trait Observer: Send + Sync {
     /// Runs a task after its setup, if it has one. With `wants_report`, the usual test tools write their reports.
+    /// With `watched`, the sandbox sees only the reads of these files.
     fn run_observed<'a>(
         &'a self,
         task: Task<'a>,
         hosts: &'a Hosts,
         setup: Option<&'a Setup>,
         wants_report: bool,
+        watched: Option<&'a [String]>,
     ) -> BoxFuture<'a, Result<ObservedRun, Failure>>;
 }
 

@@ -12,7 +12,7 @@ use redlatch_types::records::{CheckV1, path_matcher};
 use crate::failure::Failure;
 use crate::git::ObjectId;
 use crate::services::attest::Cache;
-use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::isolated::{FileFilter, Ran, Workspace};
 
 const SHELL_ENDINGS: [&str; 4] = ["sh", "bash", "zsh", "mk"];
 /// A file with such an ending is a script only if the command or another script names it.
@@ -22,7 +22,7 @@ const RUNS_MAX: usize = 3;
 /// In how many files the name of a script is searched.
 const CALLERS_MAX: usize = 200;
 
-/// The mode of each file of a commit.
+/// The modes of files in a commit, by path.
 type Modes = BTreeMap<String, String>;
 /// When a run has first read each file. `None` if the sandbox cannot tell.
 type Reads<'a> = Option<&'a BTreeMap<String, f64>>;
@@ -40,7 +40,18 @@ fn has_ending(path: &str, endings: &[&str]) -> bool {
 
 /// Whether a shell or the system runs this file by itself.
 fn is_program(modes: &Modes, path: &str) -> bool {
-    modes.get(path).is_some_and(|mode| mode == "100755" || has_ending(path, &SHELL_ENDINGS))
+    modes.get(path).is_some_and(|mode| is_program_entry(mode, path))
+}
+
+fn is_program_entry(mode: &str, path: &str) -> bool {
+    mode == "100755" || has_ending(path, &SHELL_ENDINGS)
+}
+
+/// The only files whose reads this module looks up: changed files, tests, defining files and programs.
+pub(super) fn watched_files(check: &CheckV1, changed: &[String]) -> FileFilter {
+    let is_listed = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
+    let changed = BTreeSet::from_iter(changed.iter().cloned());
+    Box::new(move |mode, path| changed.contains(path) || is_program_entry(mode, path) || is_listed(path))
 }
 
 /// If the sandbox cannot tell, every file counts as read.
@@ -61,7 +72,7 @@ impl Scripts<'_> {
         reads: Reads<'_>,
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let old = self.modes(base).await?;
+        let (old, _) = self.changed_modes(base).await?;
         let first_test = self.first_test(reads).unwrap_or(f64::INFINITY);
         let is_early = |path: &str| match reads {
             Some(reads) => reads.get(path).is_some_and(|read_at| *read_at <= first_test),
@@ -97,8 +108,7 @@ impl Scripts<'_> {
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let changed = Vec::from_iter(changed.iter().filter(|it| !is_test(it)));
-        let old = self.modes(base).await?;
-        let new = self.modes(self.workspace.commit()).await?;
+        let (old, new) = self.changed_modes(base).await?;
         // A script that is deleted, or has another mode, may no longer run. The base's run shows whether it ran before.
         let is_gone = |path: &str| is_program(&old, path) && old.get(path) != new.get(path) && !has_read(reads, path);
         if changed.iter().any(|it| is_gone(it)) {
@@ -117,7 +127,7 @@ impl Scripts<'_> {
             return Ok(Some(script));
         }
         let named = if read.iter().any(|it| has_ending(it, &OTHER_ENDINGS)) {
-            self.named(&new, reads)
+            self.named(&self.modes(self.workspace.commit()).await?, reads)
         } else {
             BTreeSet::new()
         };
@@ -143,6 +153,20 @@ impl Scripts<'_> {
     async fn run_changed(&self, changes: &[u8]) -> Result<Ran, Failure> {
         let copy = self.workspace.git().changed_copy(self.workspace.commit(), changes)?;
         self.workspace.run_other(&copy, self.cache).await
+    }
+
+    /// The modes in the base and in the commit, of the paths that differ. Git reads only the folders that differ.
+    async fn changed_modes(&self, base: &ObjectId) -> Result<(Modes, Modes), Failure> {
+        let commit = self.workspace.commit().to_string();
+        let listing =
+            self.workspace.list(&["diff-tree", "-r", "-z", "--no-renames", &base.to_string(), &commit]).await?;
+        // Each change is `:MODE MODE ID ID STATUS`, and then its path. A missing file has the mode zero.
+        let fields = Vec::from_iter(listing.split_terminator('\0'));
+        let modes_at = |start: usize| {
+            let modes = fields.chunks(2).filter_map(|it| Some((*it.get(1)?, it.first()?.get(start..start + 6)?)));
+            Modes::from_iter(modes.filter(|(_, it)| *it != "000000").map(|(path, it)| (path.to_owned(), it.to_owned())))
+        };
+        Ok((modes_at(":".len()), modes_at(":100644 ".len())))
     }
 
     async fn modes(&self, commit: &ObjectId) -> Result<Modes, Failure> {
@@ -174,5 +198,29 @@ impl Scripts<'_> {
         let emptied = self.workspace.git().index_line(mode, script.as_bytes(), content.as_bytes())?;
         let ran = self.run_changed(&emptied).await?;
         Ok(ran.receipt.verdict_and_findings.exit_code_optional == Some(0) && ran.seen.failed_tests().is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{CheckTermsV1, Text};
+
+    use super::*;
+
+    #[test]
+    fn watches_changed_files_tests_defining_files_and_programs() {
+        let check = CheckV1 {
+            repository: "demo".parse().expect("a name"),
+            name: "test".parse().expect("a name"),
+            ref_prefixes: Vec::new(),
+            command: Text::lossy("make test"),
+            time_limit_seconds: 60,
+            runners: Vec::new(),
+            defining_paths: vec![Text::lossy("Makefile"), Text::lossy("/checkout=overlay")],
+            terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
+        };
+        let is_watched = watched_files(&check, &["changed.py".to_owned()]);
+        assert!(["changed.py", "tests/a.py", "Makefile", "run.sh"].iter().all(|it| is_watched("100644", it)));
+        assert!(is_watched("100755", "tool") && !is_watched("100644", "other.py"));
     }
 }

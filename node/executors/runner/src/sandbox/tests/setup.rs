@@ -19,7 +19,7 @@ struct Commit<'a> {
 const HEAD_CODE: &str = "head";
 
 /// Commits these files. The same files on the same parent give the same id.
-fn commit(tree: &Path, files: &[(&str, &str)]) {
+pub(super) fn commit(tree: &Path, files: &[(&str, &str)]) {
     for (name, text) in files {
         let path = tree.join(name);
         fs::create_dir_all(path.parent().expect("a folder"))
@@ -171,7 +171,7 @@ fn sees_the_reads_the_whole_output_and_the_new_reports_of_a_failed_check() {
         echo '<testsuite>' >a.xml; echo '<other>' >b.xml; echo 1..0 >$REDLATCH_REPORTS/tap; exit 3";
     let hosts = Hosts::default();
     let (_, end, seen) =
-        block_on(sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), true)).expect("ran");
+        block_on(sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), true, None)).expect("ran");
     assert_eq!((end.status.map(|it| it.code()), seen.output.len()), (Ok(Some(3)), 2_000_000));
     assert_eq!(seen.files, [b"1..0\n".to_vec(), b"<testsuite>\n".to_vec()]);
     let reads = seen.reads.expect("the file system shows reads");

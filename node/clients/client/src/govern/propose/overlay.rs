@@ -1,0 +1,90 @@
+//! Chooses by a trial whether runners may give a check an overlay of the checkout in place of a copy.
+//!
+//! An overlay saves the time of the copy, but a command cannot rename a committed folder in it. So a check allows an overlay
+//! only after it has passed in one.
+
+use redlatch_journal::summary::TrialVerdict;
+use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::records::CheckV1;
+
+use super::check::{Check, completed};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::progress::Reporter;
+use crate::trial_result::Trial;
+
+impl Client {
+    /// Tries a check, and returns it with the checkout that suits it, for [`Client::propose_tried`]. The trial runs a second
+    /// time only if the default branch fails in an overlay.
+    ///
+    /// # Errors
+    /// [`Failure`] of the trial, if the check is not valid, or if no node answers.
+    pub async fn choose_checkout(
+        &self,
+        check: &Check,
+        trial: impl AsyncFn(&CheckV1) -> Result<Trial, Failure>,
+    ) -> Result<(Check, Trial), Failure> {
+        let in_force = self.for_call().await?.in_force().await?;
+        let repository = in_force.named_repository(&check.repository)?;
+        let with_overlay = |allows_overlay| check.clone().with_options(check.options().with_overlay(allows_overlay));
+        let try_with = async |allows_overlay| {
+            let named = Check { repository: repository.clone(), ..with_overlay(allows_overlay) };
+            trial(&completed(named, &in_force)?).await
+        };
+        let (allows_overlay, result) = if in_force.feature_level >= TEAM_LEVEL && check.ci.is_none() {
+            choose(try_with, self.reporter()).await?
+        } else {
+            (false, try_with(false).await?)
+        };
+        Ok((with_overlay(allows_overlay), result))
+    }
+}
+
+/// Returns whether the check allows an overlay, and the trial that has decided. `try_with` takes that permission.
+async fn choose(
+    try_with: impl AsyncFn(bool) -> Result<Trial, Failure>,
+    reporter: &Reporter,
+) -> Result<(bool, Trial), Failure> {
+    let first = try_with(true).await?;
+    if !first.has_used_overlay() {
+        reporter.notice("this machine cannot mount an overlay, so the check gets a copy of the checkout");
+        return Ok((false, first));
+    }
+    if first.verdict != TrialVerdict::HeadFails {
+        return Ok((true, first));
+    }
+    reporter.notice("the check fails in an overlay, so it gets a copy of the checkout");
+    Ok((false, try_with(false).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use TrialVerdict::{HeadFails, Sound};
+
+    use super::*;
+    use crate::trial_result::USED_OVERLAY;
+
+    #[test]
+    fn allows_an_overlay_only_after_a_pass_in_one_and_repeats_only_a_failure_in_one() {
+        for (can_mount, first_verdict, expected, expected_tries) in [
+            (true, Sound, (true, Sound), &[true][..]),
+            (true, HeadFails, (false, Sound), &[true, false]),
+            (false, Sound, (false, Sound), &[true]),
+            (false, HeadFails, (false, HeadFails), &[true]),
+        ] {
+            let tries = RefCell::new(Vec::new());
+            let try_with = async |allows_overlay: bool| {
+                tries.borrow_mut().push(allows_overlay);
+                let last_line = if can_mount && allows_overlay { USED_OVERLAY } else { "" };
+                let verdict = if allows_overlay { first_verdict } else { Sound };
+                Ok(Trial { check: String::new(), verdict, text: format!("check test\n{last_line}") })
+            };
+            let (allows_overlay, trial) =
+                futures::executor::block_on(choose(try_with, &Reporter::default())).expect("a trial");
+            assert_eq!((allows_overlay, trial.verdict), expected);
+            assert_eq!(tries.into_inner(), expected_tries);
+        }
+    }
+}

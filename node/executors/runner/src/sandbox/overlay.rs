@@ -1,0 +1,66 @@
+//! Finds out whether this host can give a command an overlay of its checkout.
+//!
+//! That needs bubblewrap 0.11, Linux 6.6, a file system that can be a lower layer, and a sandbox inside a sandbox.
+
+use std::fs::{self, File};
+use std::io;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
+use super::{Bubblewrap, Program, TRIAL_TIME_LIMIT};
+
+/// Uses what only some hosts offer: it changes a file, replaces a folder, and observes a read as `observe.sh` does.
+const PROBE: &str = r#"set -e
+echo changed >>folder/file
+touch -a -d @1 folder/file
+cat folder/file >/dev/null
+printf 'folder/file\0' | find -files0-from - -newerat @2 | grep -q .
+rm -r folder
+mkdir folder
+[ ! -e folder/file ]"#;
+
+/// What the commands of a sandbox get of their checkout.
+pub(super) enum Checkout {
+    /// A copy. After the probe, the cell has the same sandbox with overlays, if they work.
+    Copy(OnceLock<Option<Box<Bubblewrap>>>),
+    Overlay,
+}
+
+impl Default for Checkout {
+    fn default() -> Checkout {
+        Checkout::Copy(OnceLock::new())
+    }
+}
+
+impl Bubblewrap {
+    /// The same sandbox with overlays, if they work. Only the first call probes.
+    pub(super) fn overlay(&self) -> Option<&Bubblewrap> {
+        let Checkout::Copy(overlay) = &self.1 else {
+            return Some(self);
+        };
+        let probe = || match self.probe_overlay() {
+            Ok(()) => Some(Box::new(Bubblewrap(Arc::clone(&self.0), Checkout::Overlay))),
+            Err(error) => {
+                tracing::warn!(%error, "cannot mount an overlay, so each check gets a copy of its checkout");
+                None
+            }
+        };
+        overlay.get_or_init(probe).as_deref()
+    }
+
+    fn probe_overlay(&self) -> io::Result<()> {
+        if !self.0.is_isolated {
+            return Err(io::Error::other("commands run without isolation"));
+        }
+        let folder = tempfile::tempdir_in(self.0.folder.path())?;
+        let tree = folder.path().join("tree");
+        fs::create_dir_all(tree.join("folder"))?;
+        File::create(tree.join("folder/file"))?;
+        let program = Program { has_overlay: true, ..Program::new(&tree, PROBE, TRIAL_TIME_LIMIT) };
+        let end = self.0.run(&program, None, &AtomicBool::new(false))?;
+        if end.status.is_ok_and(|it| it.success()) {
+            return Ok(());
+        }
+        Err(io::Error::other(String::from_utf8_lossy(&end.log).trim().replace('\n', "; ")))
+    }
+}
