@@ -87,6 +87,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "proto/base/src/keys/token.rs",
             // The brain's parsers die with the thread that starts them.
             "node/brain/extract/src/pool.rs",
+            // The thread that hashes a runner's kept files lowers its priority for good.
+            "node/clients/client/src/checkout/kept.rs",
         ],
         instead: "redlatch_base::world::spawn: system threads do not exist in the simulated world",
     },

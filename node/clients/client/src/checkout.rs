@@ -9,6 +9,7 @@
 
 #[cfg(test)]
 mod clone_tests;
+mod hashes;
 pub(crate) mod history;
 pub(crate) mod kept;
 pub(crate) mod lfs;
@@ -91,7 +92,7 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
     let name = id.to_string();
     without_conversion(git, || git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &name]))?;
     let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &name])?;
-    let checked_out = found(git.folder(), format, Files::new()).map_err(|error| failed("read the checkout", &error))?;
+    let checked_out = found(git.folder(), format, |_| true).map_err(|error| failed("read the checkout", &error))?;
     match difference(&committed(&listed)?, &checked_out) {
         None => Ok(()),
         Some(difference) => {
@@ -240,8 +241,8 @@ fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
     Some((path.to_vec(), content))
 }
 
-/// The files in a folder, without `.git`. Those in `hashed` are not read again.
-fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Files> {
+/// Hashes the files in a folder, without `.git`. Skips each file or folder whose path is not wanted.
+fn found(tree: &Path, format: ObjectFormat, is_wanted: impl Fn(&[u8]) -> bool) -> io::Result<Files> {
     let mut files = Files::new();
     let mut folders = vec![tree.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -249,19 +250,15 @@ fn found(tree: &Path, format: ObjectFormat, mut hashed: Files) -> io::Result<Fil
             let entry = entry?;
             let path = entry.path();
             let kind = entry.file_type()?;
-            if path == tree.join(".git") {
+            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
+            if name == b".git" || !is_wanted(name) {
                 continue;
             }
             if kind.is_dir() {
                 folders.push(path);
-                continue;
+            } else {
+                files.insert(name.to_vec(), content_of(&path, kind.is_symlink(), format)?);
             }
-            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
-            let content = match hashed.remove(name) {
-                Some(known) => known,
-                None => content_of(&path, kind.is_symlink(), format)?,
-            };
-            files.insert(name.to_vec(), content);
         }
     }
     Ok(files)

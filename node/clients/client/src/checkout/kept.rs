@@ -2,20 +2,23 @@
 //!
 //! Nothing that is kept is trusted. A file stays only if its path, mode and hash are those in the new commit. Git's own
 //! folder is never kept, so no object, ref or setting of one job reaches the next.
+//!
+//! If commands are isolated, a thread hashes the files between two jobs. The next job then reads only the changed ones.
+//! Without isolation each job reads them all, because a command could write through a memory mapping without a trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use std::{fs, io};
+use std::{fs, io, thread};
 
 use redlatch_types::Digest;
 
-use super::{Content, Files, committed, difference, entry, failed, found, without_conversion};
-use crate::environment::blocking;
+use super::{Content, Files, difference, entry, failed, found, hashes, without_conversion};
+use crate::environment::{blocking, together};
 use crate::failure::Failure;
-use crate::git::{Git, ObjectFormat, ObjectId};
+use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 
 /// Most kept checkouts of one repository. A job can begin while another one fills a cache.
 const CHECKOUTS_MAX: usize = 2;
@@ -23,13 +26,8 @@ const CHECKOUTS_MAX: usize = 2;
 const MODE_MASK: u32 = 0o175_700;
 /// Those bits for a folder.
 const FOLDER_MODE: u32 = 0o040_700;
-
-/// Most entries of [`BLOB_IDS`].
-const BLOB_IDS_MAX: usize = 200_000;
-
-/// The blob ids that this process has computed, by the SHA-256 of the content. SHA-1 with its search for collisions takes
-/// several times as long.
-static BLOB_IDS: Mutex<BTreeMap<Digest, Content>> = Mutex::new(BTreeMap::new());
+/// Those bits for a submodule.
+const SUBMODULE_MODE: u32 = 0o160_000;
 
 /// A file, link or submodule of a commit.
 struct Entry {
@@ -40,19 +38,38 @@ struct Entry {
 }
 
 /// The entries of a commit, by path.
-type Entries = BTreeMap<Vec<u8>, Entry>;
+pub(crate) struct Entries(BTreeMap<Vec<u8>, Entry>);
+
+impl Entries {
+    /// Parses the output of `ls-tree -r -z -l`.
+    pub(crate) fn parse(listed: &[u8]) -> Result<Entries, GitError> {
+        let entries: Option<_> = listed.split(|it| *it == 0).filter(|it| !it.is_empty()).map(long_entry).collect();
+        entries.map(Entries).ok_or(GitError::Unreadable("ls-tree"))
+    }
+
+    /// The size of all files.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.values().filter_map(|it| it.bytes).fold(0, u64::saturating_add)
+    }
+}
 
 /// The files of one job. Dropping this keeps them for the next job, if a place is free.
 pub(crate) struct KeptFiles {
     tree: PathBuf,
     places: [PathBuf; CHECKOUTS_MAX],
+    format: ObjectFormat,
+    /// Whether commands are isolated from the files.
+    is_isolated: bool,
+    /// What is hashed after the job.
+    last_entries: Mutex<Option<Entries>>,
 }
 
 impl KeptFiles {
     /// For the clone of `source` in the folder `tree`. Between jobs the files lie below `parent`.
-    pub(crate) fn new(parent: &Path, source: &str, tree: &Path) -> KeptFiles {
+    pub(crate) fn new(parent: &Path, source: &str, tree: &Path, format: ObjectFormat, is_isolated: bool) -> KeptFiles {
         let name = Digest::of(source.as_bytes());
-        KeptFiles { tree: tree.to_owned(), places: std::array::from_fn(|it| parent.join(format!("files-{it}-{name}"))) }
+        let places = std::array::from_fn(|it| parent.join(format!("files-{it}-{name}")));
+        KeptFiles { tree: tree.to_owned(), places, format, is_isolated, last_entries: Mutex::default() }
     }
 
     /// Moves kept files into a clone without files. Returns whether the clone has files now.
@@ -62,14 +79,83 @@ impl KeptFiles {
         }
         // Only one job can rename a place.
         let taken = self.tree.with_file_name("kept");
-        if !self.places.iter().any(|it| fs::rename(it, &taken).is_ok()) {
+        if !self.places.iter().any(|it| fs::rename(it, &taken).is_ok()) || !fs::symlink_metadata(&taken)?.is_dir() {
             return Ok(false);
         }
-        for entry in fs::read_dir(&taken)? {
-            let entry = entry?;
-            fs::rename(entry.path(), self.tree.join(entry.file_name()))?;
+        // The whole folder moves, because a moved file would get a new change time.
+        fs::set_permissions(&taken, fs::metadata(&self.tree)?.permissions())?;
+        fs::rename(self.tree.join(".git"), taken.join(".git"))?;
+        if let Err(error) = fs::rename(&taken, &self.tree) {
+            fs::rename(taken.join(".git"), self.tree.join(".git"))?;
+            return Err(error);
         }
         Ok(true)
+    }
+
+    /// Changes whatever files the clone has to the `entries` of a commit, and compares the hash of each file.
+    ///
+    /// # Errors
+    /// [`Failure`] if the files may differ from the commit. The caller then removes them all.
+    pub(crate) fn update(&self, git: &Git, id: &ObjectId, entries: &Entries) -> Result<(), Failure> {
+        let name = id.to_string();
+        let (missing, indexed) = together(
+            || self.prune(entries),
+            || git.run(&["read-tree", &name]).and_then(|_| git.run(&["update-ref", "--no-deref", "HEAD", &name])),
+        );
+        indexed?;
+        let missing = missing.map_err(|error| failed("clean the checkout", &error))?;
+        let input = Vec::from_iter(missing.keys().flat_map(|it| it.iter().copied().chain([0])));
+        // Without `--force` git replaces no file, so the hashes of the kept files stay true.
+        without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &input))?;
+        let files = missing.iter().filter(|(_, it)| it.mode != SUBMODULE_MODE);
+        let expected = Files::from_iter(files.map(|(path, it)| (path.to_vec(), it.content.clone())));
+        let above = folders_above(missing.keys().copied());
+        let written = blocking(|| found(&self.tree, self.format, |it| missing.contains_key(it) || above.contains(it)));
+        let written = written.map_err(|error| failed("read the checkout", &error))?;
+        difference(&expected, &written).map_or(Ok(()), |it| Err(Failure::usage(it)))
+    }
+
+    /// Says which files the clone has now. They are hashed after the job.
+    pub(crate) fn hash_later(&self, entries: Entries) {
+        *self.last_entries.lock().unwrap_or_else(PoisonError::into_inner) = self.is_isolated.then_some(entries);
+    }
+
+    /// Removes all but the regular files that equal their entries, and the folders above entries. Follows no link. Returns
+    /// the entries that have no file now.
+    fn prune<'a>(&self, entries: &'a Entries) -> io::Result<BTreeMap<&'a [u8], &'a Entry>> {
+        let mut missing = BTreeMap::from_iter(entries.0.iter().map(|(path, it)| (path.as_slice(), it)));
+        let needed = folders_above(missing.keys().copied());
+        let mut folders = vec![self.tree.clone()];
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(folder)? {
+                let entry = entry?;
+                let path = entry.path();
+                let metadata = entry.metadata()?;
+                let name = path.strip_prefix(&self.tree).unwrap_or(&path).as_os_str().as_bytes();
+                let mode = metadata.mode() & MODE_MASK;
+                let is_plain = metadata.is_file() && metadata.nlink() == 1;
+                // The size comes first, because content of Git LFS may not fit into memory.
+                let similar =
+                    entries.0.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len()));
+                match similar {
+                    _ if name == b".git" => {}
+                    Some(Entry { content, .. }) if self.content_of(&path, &metadata)? == *content => {
+                        missing.remove(name);
+                    }
+                    _ if mode == FOLDER_MODE && needed.contains(name) => folders.push(path),
+                    _ if metadata.is_dir() => fs::remove_dir_all(path)?,
+                    _ => fs::remove_file(path)?,
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    fn content_of(&self, path: &Path, metadata: &fs::Metadata) -> io::Result<Content> {
+        match hashes::remembered(metadata).filter(|_| self.is_isolated) {
+            Some(content) => Ok(content),
+            None => Ok(hashes::content_of(&fs::read(path)?, self.format)),
+        }
     }
 
     fn has_files(&self) -> bool {
@@ -82,29 +168,30 @@ impl Drop for KeptFiles {
     fn drop(&mut self) {
         if self.has_files() && fs::rename(self.tree.join(".git"), self.tree.with_file_name("used.git")).is_ok() {
             // A place with files cannot be replaced. Without a free place, the files go with the job's folder.
-            let _ = self.places.iter().any(|it| fs::rename(&self.tree, it).is_ok());
+            let place = self.places.iter().find(|it| fs::rename(&self.tree, it).is_ok());
+            let entries = self.last_entries.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+            if let (Some(place), Some(entries)) = (place, entries) {
+                hash_in_background(place.clone(), entries, self.format);
+            }
         }
     }
 }
 
-/// Changes whatever files a clone has to those of a commit, and hashes each of them.
-///
-/// # Errors
-/// [`Failure`] if the files may differ from the commit. The caller then removes them all.
-pub(crate) fn update(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
-    let tree = git.folder();
-    let name = id.to_string();
-    let listed = git.run(&["ls-tree", "-r", "-z", "-l", "--full-tree", &name])?;
-    let entries: Entries = listed.split(|it| *it == 0).filter_map(long_entry).collect();
-    let kept = blocking(|| prune(tree, &entries, format)).map_err(|error| failed("clean the checkout", &error))?;
-    let missing = entries.keys().filter(|it| !kept.contains_key(*it));
-    let missing = Vec::from_iter(missing.flat_map(|it| it.iter().copied().chain([0])));
-    git.run(&["read-tree", &name])?;
-    // Without `--force` git replaces no file, so the hashes of the kept files stay true.
-    without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &missing))?;
-    git.run(&["update-ref", "--no-deref", "HEAD", &name])?;
-    let files = blocking(|| found(tree, format, kept)).map_err(|error| failed("read the checkout", &error))?;
-    difference(&committed(&listed)?, &files).map_or(Ok(()), |it| Err(Failure::usage(it)))
+/// Hashes kept files at the lowest priority. The next job hashes whatever this leaves out, so failures do not matter.
+fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
+    // A thread cannot raise its priority again, so a thread of a pool will not do.
+    let _ = thread::Builder::new().name("hash-kept-files".to_owned()).spawn(move || {
+        // Only on Linux does each thread have its own priority.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::setpriority_process(None, 19);
+        let files = entries.0.into_iter().filter_map(|(path, it)| Some((path, it.bytes?)));
+        hashes::remember_all(&place, files, format)
+    });
+}
+
+/// The folders that contain these paths, at any depth.
+fn folders_above<'a>(paths: impl Iterator<Item = &'a [u8]>) -> BTreeSet<&'a [u8]> {
+    paths.flat_map(|path| (0..path.len()).filter(move |at| path[*at] == b'/').map(move |at| &path[..at])).collect()
 }
 
 /// Parses an entry of `ls-tree -l`, which has the size before the tab.
@@ -115,50 +202,22 @@ fn long_entry(line: &[u8]) -> Option<(Vec<u8>, Entry)> {
     Some((path, Entry { mode, bytes: fields.next_back()?.parse().ok(), content }))
 }
 
-/// Removes all but the regular files that equal their entries, and the folders above entries. Follows no link. Returns the
-/// files that stay.
-fn prune(tree: &Path, entries: &Entries, format: ObjectFormat) -> io::Result<Files> {
-    let above = entries.keys().flat_map(|path| (0..path.len()).filter(|at| path[*at] == b'/').map(|at| &path[..at]));
-    let needed: BTreeSet<&[u8]> = above.collect();
-    let mut kept = Files::new();
-    let mut folders = vec![tree.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            let path = entry.path();
-            let metadata = entry.metadata()?;
-            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str().as_bytes();
-            let mode = metadata.mode() & MODE_MASK;
-            let is_plain = metadata.is_file() && metadata.nlink() == 1;
-            // The size comes first, because content of Git LFS may not fit into memory.
-            let similar =
-                entries.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len()));
-            match similar {
-                _ if name == b".git" => {}
-                Some(Entry { content, .. }) if is_blob(&fs::read(&path)?, content, format) => {
-                    kept.insert(name.to_vec(), content.clone());
-                }
-                _ if mode == FOLDER_MODE && needed.contains(name) => folders.push(path),
-                _ if metadata.is_dir() => fs::remove_dir_all(path)?,
-                _ => fs::remove_file(path)?,
-            }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_isolated_job_uses_a_remembered_hash() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("a");
+        fs::write(&path, "other").expect("a file");
+        hashes::tests::pretend(&path, b"right");
+        let id = hex::encode(ObjectFormat::Sha1.id_of("blob", b"right").expect("an id"));
+        let entries = Entries::parse(format!("100644 blob {id}       5\ta\0").as_bytes()).expect("a list");
+        for is_isolated in [true, false] {
+            let files = KeptFiles::new(folder.path(), "source", folder.path(), ObjectFormat::Sha1, is_isolated);
+            assert_eq!(files.prune(&entries).expect("the files").is_empty(), is_isolated);
+            assert_eq!(path.exists(), is_isolated);
         }
     }
-    Ok(kept)
-}
-
-/// Whether a regular file with these bytes has the expected content.
-fn is_blob(bytes: &[u8], expected: &Content, format: ObjectFormat) -> bool {
-    let digest = Digest::of(bytes);
-    let known = || BLOB_IDS.lock().unwrap_or_else(PoisonError::into_inner);
-    if known().get(&digest) == Some(expected) {
-        return true;
-    }
-    let content = Content { is_link: false, id: format.id_of("blob", bytes) };
-    let mut known = known();
-    if known.len() >= BLOB_IDS_MAX {
-        known.clear();
-    }
-    known.insert(digest, content.clone());
-    content == *expected
 }

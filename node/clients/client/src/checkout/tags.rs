@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::records::TAGS;
 
 use crate::failure::Failure;
-use crate::git::{Git, ObjectId};
+use crate::git::{Git, GitError, ObjectId};
 
 /// Adds the protected tags of `source` that the commit reaches. Returns a note for the user if it leaves out free ones.
 ///
@@ -20,9 +20,25 @@ pub(crate) fn add(
     commit: &ObjectId,
     is_protected: impl Fn(&str) -> bool,
 ) -> Result<Option<String>, Failure> {
+    add_listed(clone, source, &list(clone, source)?, commit, is_protected)
+}
+
+/// Asks `source` for its tags. Changes nothing in the clone.
+pub(crate) fn list(clone: &Git, source: &str) -> Result<Vec<u8>, GitError> {
     let (remote, source) = super::connected(&clone.folder().join(".git"), source);
-    let listed = remote.run(&["ls-remote", "--tags", "--end-of-options", &source])?;
-    let listed = String::from_utf8_lossy(&listed);
+    remote.run(&["ls-remote", "--tags", "--end-of-options", &source])
+}
+
+/// Like [`add`], with the output of [`list`].
+pub(crate) fn add_listed(
+    clone: &Git,
+    source: &str,
+    listed: &[u8],
+    commit: &ObjectId,
+    is_protected: impl Fn(&str) -> bool,
+) -> Result<Option<String>, Failure> {
+    let (remote, source) = super::connected(&clone.folder().join(".git"), source);
+    let listed = String::from_utf8_lossy(listed);
     let listed: BTreeMap<&str, &str> =
         listed.lines().filter_map(|line| line.split_once('\t')).map(|(id, name)| (name, id)).collect();
     if listed.is_empty() {

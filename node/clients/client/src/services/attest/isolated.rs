@@ -23,10 +23,11 @@ use super::observe::{Observer, Seen};
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Hosts, Run, failed, findings, lacks, receipt};
 use crate::checkout::history::History;
-use crate::checkout::kept::{self, KeptFiles};
+use crate::checkout::kept::{Entries, KeptFiles};
 use crate::checkout::lfs::LfsFiles;
 use crate::checkout::{self, source, tags};
 use crate::clone::Remote;
+use crate::environment::together;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
@@ -246,7 +247,13 @@ impl<'a> Workspace<'a> {
             setup_cache: None,
             ci: None,
             all_hosts: Hosts::default(),
-            files: KeptFiles::new(sandbox.folder(), &attest.repo, &folder.path().join("tree")),
+            files: KeptFiles::new(
+                sandbox.folder(),
+                &attest.repo,
+                &folder.path().join("tree"),
+                format,
+                sandbox.is_isolated(),
+            ),
             folder,
         })
     }
@@ -267,16 +274,19 @@ impl<'a> Workspace<'a> {
     /// [`Failure`] if the repository lacks the other commit, or if there are too many paths.
     pub(crate) async fn paths_against(&self, base: &Bytes) -> Result<Vec<String>, Failure> {
         let (id, format) = &self.commit;
-        let base = match ObjectId::of_bytes(&base.0) {
-            Some((base, _)) if self.git.resolve(&base.to_string(), *format).is_ok() => base.to_string(),
-            Some((base, _)) => {
-                checkout::fetch(self.git.folder(), &self.attest.repo, &base, &Reporter::default())?;
-                base.to_string()
+        let base = ObjectId::of_bytes(&base.0).map(|(it, _)| it.to_string());
+        let empty_tree = hex::encode(format.id_of("tree", b"").unwrap_or_default());
+        let old = base.as_ref().unwrap_or(&empty_tree);
+        let arguments = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", old, &id.to_string()];
+        let listed = match (self.list(&arguments).await, &base) {
+            // The base is usually an ancestor, which the clone has.
+            (Err(_), Some(base)) if self.git.resolve(base, *format).is_err() => {
+                checkout::fetch(self.git.folder(), &self.attest.repo, base, &Reporter::default())?;
+                self.list(&arguments).await?
             }
-            None => hex::encode(format.id_of("tree", b"").unwrap_or_default()),
+            (listed, _) => listed?,
         };
-        let arguments = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", &base, &id.to_string()];
-        Ok(self.list(&arguments).await?.split_terminator('\0').map(str::to_owned).collect())
+        Ok(listed.split_terminator('\0').map(str::to_owned).collect())
     }
 
     /// Whether the commit has landed on a branch. If the journal has a head for it, the commit must also have landed there:
@@ -321,6 +331,10 @@ impl<'a> Workspace<'a> {
     }
 
     pub(crate) async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
+        Ok(String::from_utf8_lossy(&self.list_bytes(arguments).await?).into_owned())
+    }
+
+    async fn list_bytes(&self, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
         if let Some(reason) = &self.unfetched {
             return Err(Failure::usage(reason));
         }
@@ -328,18 +342,17 @@ impl<'a> Workspace<'a> {
         if is_cut {
             return Err(Failure::usage("the commit has too many files"));
         }
-        Ok(String::from_utf8_lossy(&listed).into_owned())
+        Ok(listed)
     }
 
     /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large. The gate of a
     /// release gets the same files as its build. Returns a note if tags are left out.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
-        let listed = self.list(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?;
+        let entries = Entries::parse(&self.list_bytes(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?)?;
         if let Some(reason) = lacks(&self.git, id, landed) {
             return Err(Failure::usage(reason));
         }
-        let sizes = listed.split('\0').filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
-        let bytes = sizes.fold(0, u64::saturating_add);
+        let bytes = entries.bytes();
         let limit = self.sandbox.disk_bytes_max();
         if bytes > limit {
             return Err(Failure::usage(format!(
@@ -347,13 +360,20 @@ impl<'a> Workspace<'a> {
             )));
         }
         let (_, format) = self.commit;
-        // Kept files only save time, so their failure says nothing about the commit.
-        if !self.files.take().unwrap_or(false) || kept::update(&self.git, id, format).is_err() {
-            empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
-            checkout::check_out(&self.git, id, format)?;
-        }
         let git = &self.git;
         let source = &self.attest.repo;
+        // Kept files only save time, so their failure says nothing about the commit.
+        let has_files = self.files.take().unwrap_or(false);
+        let write_files = || {
+            if has_files && self.files.update(git, id, &entries).is_ok() {
+                return Ok(());
+            }
+            empty(git.folder()).map_err(|error| failed("empty the checkout", &error))?;
+            checkout::check_out(git, id, format)
+        };
+        let (written, listed_tags) = together(write_files, || tags::list(git, source));
+        written?;
+        self.files.hash_later(entries);
         let revision = id.to_string();
         let is_release = self.artifacts.is_some() || self.build.is_some();
         if is_release {
@@ -362,7 +382,9 @@ impl<'a> Workspace<'a> {
         if is_release || self.terms.needs_lfs {
             LfsFiles::of(git, &revision)?.within(bytes, limit)?.download(source)?.write_files()?;
         }
-        tags::add(git, source, id, |tag| self.protection.as_ref().is_some_and(|it| it.covers(tag)))
+        tags::add_listed(git, source, &listed_tags?, id, |tag| {
+            self.protection.as_ref().is_some_and(|it| it.covers(tag))
+        })
     }
 
     async fn setup_of(&self, id: &ObjectId) -> Result<Option<Setup>, Failure> {

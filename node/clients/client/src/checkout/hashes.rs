@@ -1,0 +1,152 @@
+//! Remembers the hashes of kept files, so that a job reads only the files that have changed since they were hashed.
+//!
+//! Every change of a file sets its change time (ctime), and no program can choose that time. But the file system's clock
+//! moves in steps, and two changes within one step get the same time. So a hash is remembered only if the clock had passed
+//! the file's change time before the file was read.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use redlatch_types::Digest;
+
+use super::Content;
+use crate::git::ObjectFormat;
+
+/// Most entries of a [`Table`]. A full table is emptied.
+const ENTRIES_MAX: usize = 200_000;
+
+/// The blob ids that this process has computed, by the SHA-256 of the content. SHA-1 with its search for collisions takes
+/// several times as long.
+static BLOB_IDS: Table<Digest, Content> = Table(Mutex::new(BTreeMap::new()));
+/// The files that this process has hashed, by device and inode.
+static HASHED_FILES: Table<(u64, u64), (Version, Content)> = Table(Mutex::new(BTreeMap::new()));
+
+/// A map of limited size that threads share.
+struct Table<K, V>(Mutex<BTreeMap<K, V>>);
+
+impl<K: Ord, V: Clone> Table<K, V> {
+    fn get(&self, key: &K) -> Option<V> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+    }
+
+    fn insert(&self, key: K, value: V) {
+        let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if map.len() >= ENTRIES_MAX {
+            map.clear();
+        }
+        map.insert(key, value);
+    }
+}
+
+/// Seconds and nanoseconds on the clock of a file system.
+type FileTime = (i64, i64);
+
+/// Differs after each change of a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Version {
+    changed_at: FileTime,
+    bytes: u64,
+    mode: u32,
+}
+
+impl Version {
+    fn of(file: &Metadata) -> Version {
+        Version { changed_at: (file.ctime(), file.ctime_nsec()), bytes: file.len(), mode: file.mode() }
+    }
+}
+
+/// The content of a file that has not changed since [`remember_all`] hashed it.
+pub(super) fn remembered(file: &Metadata) -> Option<Content> {
+    let (version, content) = HASHED_FILES.get(&(file.dev(), file.ino()))?;
+    (version == Version::of(file)).then_some(content)
+}
+
+/// Hashes the bytes of a regular file.
+pub(super) fn content_of(bytes: &[u8], format: ObjectFormat) -> Content {
+    let digest = Digest::of(bytes);
+    let has_format = |it: &Content| it.id.as_ref().is_some_and(|id| 2 * id.len() == format.digits());
+    BLOB_IDS.get(&digest).filter(has_format).unwrap_or_else(|| {
+        let content = Content { is_link: false, id: format.id_of("blob", bytes) };
+        BLOB_IDS.insert(digest, content.clone());
+        content
+    })
+}
+
+/// Hashes the files below `folder` that have these paths and sizes, unless their hashes are remembered.
+///
+/// # Errors
+/// [`io::Error`] at the first missing file. So the work ends when a job takes the folder, and that job need not wait.
+pub(super) fn remember_all(
+    folder: &Path,
+    files: impl Iterator<Item = (Vec<u8>, u64)>,
+    format: ObjectFormat,
+) -> io::Result<()> {
+    let begun = file_time(folder.parent().ok_or(io::ErrorKind::NotFound)?)?;
+    for (name, bytes) in files {
+        let path = folder.join(OsStr::from_bytes(&name));
+        let metadata = fs::symlink_metadata(&path)?;
+        if metadata.is_file() && metadata.len() == bytes && remembered(&metadata).is_none() {
+            remember(&path, bytes, format, begun)?;
+        }
+    }
+    Ok(())
+}
+
+/// Hashes a file of this size, if its last change was before `begun`.
+fn remember(path: &Path, bytes: u64, format: ObjectFormat, begun: FileTime) -> io::Result<()> {
+    let mut file = File::open(path)?;
+    // The path may lead to another file by now, so only the open file counts.
+    let metadata = file.metadata()?;
+    let version = Version::of(&metadata);
+    if version.changed_at < begun && version.bytes == bytes {
+        let mut read = Vec::new();
+        file.read_to_end(&mut read)?;
+        HASHED_FILES.insert((metadata.dev(), metadata.ino()), (version, content_of(&read, format)));
+    }
+    Ok(())
+}
+
+/// The change time that a file in this folder would get now.
+fn file_time(folder: &Path) -> io::Result<FileTime> {
+    Ok(Version::of(&tempfile::tempfile_in(folder)?.metadata()?).changed_at)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// Remembers that a file has these bytes, whatever it has.
+    pub(in crate::checkout) fn pretend(path: &Path, bytes: &[u8]) {
+        let file = path.metadata().expect("a file");
+        HASHED_FILES.insert((file.dev(), file.ino()), (Version::of(&file), content_of(bytes, ObjectFormat::Sha1)));
+    }
+
+    #[test]
+    fn forgets_a_hash_after_a_change_that_keeps_size_and_modification_time() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let tree = folder.path().join("tree");
+        let path = tree.join("a");
+        fs::create_dir(&tree).expect("a folder");
+        fs::write(&path, "old").expect("a file");
+        let before = path.metadata().expect("a file");
+        let changed_at = Version::of(&before).changed_at;
+
+        remember(&path, 3, ObjectFormat::Sha1, changed_at).expect("a file");
+        assert_eq!(remembered(&before), None, "a change in the same step of the clock would not show");
+
+        while file_time(folder.path()).expect("a time") <= changed_at {}
+        remember_all(&tree, [(b"a".to_vec(), 3)].into_iter(), ObjectFormat::Sha1).expect("the files");
+        assert_eq!(remembered(&before).and_then(|it| it.id), ObjectFormat::Sha1.id_of("blob", b"old"));
+
+        fs::write(&path, "new").expect("a file");
+        let file = File::options().write(true).open(&path).expect("a file");
+        file.set_modified(before.modified().expect("a time")).expect("the time");
+        assert_eq!(remembered(&path.metadata().expect("a file")), None);
+    }
+}
