@@ -4,15 +4,16 @@ use std::sync::Once;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
+use redlatch_client::in_force::InForce;
 use redlatch_client::runner::Measurer;
 use redlatch_client::{Client, Failure};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_types::{Digest, EventId};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 /// Pause between two reads of the journal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a runner that does not measure asks whether the rule lists it.
+/// The shortest pause of a runner that the rule does not list.
 const UNLISTED_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause until a request that the leader has named is looked for again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -24,6 +25,7 @@ const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed")
 
 /// The measuring part of a runner.
 pub struct Measuring {
+    runner: String,
     measurer: Mutex<Measurer>,
     condition: Condition,
     failing: Gauge,
@@ -36,6 +38,7 @@ impl Measuring {
         let condition = diagnostics.readiness.condition("measuring", "");
         condition.met();
         Ok(Measuring {
+            runner: client.credentials().identity().name.clone(),
             measurer: Mutex::new(Measurer::new(client)?),
             condition,
             first_count: Once::new(),
@@ -60,7 +63,7 @@ impl Measuring {
     }
 
     /// Reports errors and answers requests. Never returns. After a failure the runner stays ready for its checks.
-    pub(crate) async fn follow(&self) {
+    pub(crate) async fn follow(&self, mut rules: watch::Receiver<Option<InForce>>) {
         let mut probed_at = None;
         let mut has_failed = false;
         loop {
@@ -76,15 +79,26 @@ impl Measuring {
             }
             has_failed = round.is_err();
             self.failing.set(usize::from(has_failed));
-            world::sleep(round.unwrap_or(POLL_INTERVAL)).await;
+            if round.is_ok_and(|is_listed| !is_listed) {
+                world::sleep(UNLISTED_INTERVAL).await;
+                // Fails only while the runner stops.
+                let _ = rules.wait_for(|it| it.as_ref().is_some_and(|it| self.is_listed_in(it))).await;
+            } else {
+                world::sleep(world::poll_pause(POLL_INTERVAL)).await;
+            }
         }
     }
 
-    /// Returns the pause until the next round.
-    async fn round(&self, probed_at: &mut Option<Monotonic>) -> Result<Duration, Failure> {
+    fn is_listed_in(&self, rules: &InForce) -> bool {
+        let rule = rules.constitution.evidence_optional.as_deref();
+        rule.is_some_and(|rule| rule.runners.iter().any(|it| it.as_str() == self.runner))
+    }
+
+    /// Returns whether the rule lists this runner.
+    async fn round(&self, probed_at: &mut Option<Monotonic>) -> Result<bool, Failure> {
         let mut measurer = self.measurer.lock().await;
         if !measurer.catch_up().await? {
-            return Ok(UNLISTED_INTERVAL);
+            return Ok(false);
         }
         // `redlatch bench growth --count` reads the time of this record.
         self.first_count.call_once(|| tracing::info!(leaves_read = measurer.leaves_read(), "counted the cases"));
@@ -97,6 +111,6 @@ impl Measuring {
             measurer.probe_sentinel().await?;
             *probed_at = Some(Monotonic::now());
         }
-        Ok(POLL_INTERVAL)
+        Ok(true)
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use redlatch_base::world;
+use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, access};
 use redlatch_service::diagnostics::{Faults, Probe};
+use redlatch_types::Name;
 use tokio::sync::Notify;
 
 /// Never returns. `job_failed` starts the next round early. Only the probe counts, because a request can make a job fail.
@@ -36,7 +38,7 @@ async fn probe(client: &Client, faults: &Faults, job_failed: &Notify) {
 async fn report(client: &Client, faults: &Faults) {
     loop {
         client.send_report(faults.report()).await;
-        world::sleep(Faults::REPORT_INTERVAL).await;
+        world::sleep(world::poll_pause(Faults::REPORT_INTERVAL)).await;
     }
 }
 
@@ -45,10 +47,11 @@ async fn addresses(client: &Client) -> Result<BTreeMap<String, Option<String>>, 
     let rules = client.for_call().await?.in_force().await?;
     let own = client.credentials().identity().name.clone();
     let checks = rules.constitution.checks.iter().filter(|check| check.runners.iter().any(|it| it.as_str() == own));
-    let addresses = checks.map(|check| {
-        let added = rules.repositories.iter().find(|it| it.name == check.repository).map(|it| it.url.as_str());
-        let name = check.repository.as_str();
-        (name.to_owned(), client.config().address_of(name).or(added).map(str::to_owned))
-    });
-    Ok(addresses.collect())
+    Ok(checks.map(|it| (it.repository.to_string(), address_of(client, &rules, &it.repository))).collect())
+}
+
+/// The path or URL of a repository, from the runner's configuration or else from the journal.
+pub(crate) fn address_of(client: &Client, rules: &InForce, repository: &Name) -> Option<String> {
+    let added = rules.repositories.iter().find(|it| it.name == *repository).map(|it| it.url.as_str());
+    client.config().address_of(repository.as_str()).or(added).map(str::to_owned)
 }

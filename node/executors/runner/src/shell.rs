@@ -73,7 +73,7 @@ async fn watch_build(client: Client, alarm: BuildAlarm) {
         if let Some(warning) = client.for_call().await.ok().and_then(|it| alarm.update(it.rosters().roster())) {
             tracing::warn!("{warning}");
         }
-        world::sleep(BUILD_INTERVAL).await;
+        world::sleep(world::poll_pause(BUILD_INTERVAL)).await;
     }
 }
 

@@ -1,18 +1,20 @@
 //! The jobs of the real process, and the filling of its caches.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults};
+use redlatch_client::in_force::InForce;
+use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_history};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::config::RunnerConfig;
 use crate::measure::Measuring;
@@ -20,7 +22,11 @@ use crate::probes;
 use crate::pull::Worker;
 use crate::sandbox::Bubblewrap;
 
-/// How often an idle runner looks whether a commit has landed.
+/// How often the runner reads the rules, to learn of new repositories and of the evidence rule.
+const RULES_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest pause after a failed early fetch. Forges ban an address after many refused logins.
+const FETCH_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
+/// How often an idle runner looks whether a passed commit has landed.
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a runner looks for a stop while a check with hosts fills its cache.
 const STOP_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,6 +51,10 @@ pub struct ClientWorker {
     busy: AtomicUsize,
     /// Notified when a job ends without a result.
     job_failed: Notify,
+    /// Notified when a cache begins to wait for a landing.
+    cache_due: Notify,
+    /// The repository whose history is being fetched early.
+    fetching: watch::Sender<Option<Name>>,
 }
 
 /// The last job that has passed with one cache.
@@ -77,6 +87,8 @@ impl ClientWorker {
             recent: RecentResults::default(),
             busy: AtomicUsize::new(0),
             job_failed: Notify::new(),
+            cache_due: Notify::new(),
+            fetching: watch::Sender::new(None),
         }
     }
 
@@ -95,6 +107,7 @@ impl ClientWorker {
         job.cached_commit = Self::cached_commit(&passed, key);
         passed.retain(|it| it.job.cache_key() != key);
         passed.push(Passed { job, is_due: true });
+        self.cache_due.notify_one();
         if passed.len() > CACHES_MAX {
             self.sandbox.drop_cache(&passed.remove(0).job.cache_key());
         }
@@ -108,7 +121,12 @@ impl ClientWorker {
         let check = &proven.job.check;
         let ci = check.terms.ci_optional.as_ref().and(self.config.ci.get(check.repository.as_str()));
         proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
-        let verdict = within(check.time_limit_seconds, self.client.run_check(&proven, &self.sandbox)).await?;
+        let run = async {
+            // Otherwise the job would fetch the same history a second time.
+            let _ = self.fetching.subscribe().wait_for(|it| it.as_ref() != Some(&check.repository)).await;
+            self.client.run_check(&proven, &self.sandbox).await
+        };
+        let verdict = within(check.time_limit_seconds, run).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
         if verdict == GateVerdict::Passed && self.config.sandbox.cache && ci.is_none() {
@@ -149,17 +167,64 @@ impl ClientWorker {
     pub async fn upkeep(self: Arc<Self>) {
         // A task of its own, because git blocks the task that fills a cache.
         let mut tasks = tokio::task::JoinSet::new();
+        let (sender, rules) = watch::channel(None);
+        tasks.spawn(read_rules(self.client.clone(), sender.clone()));
         let worker = Arc::clone(&self);
-        tasks.spawn(async move { worker.measuring.follow().await });
+        tasks.spawn(async move { worker.measuring.follow(rules).await });
+        let worker = Arc::clone(&self);
+        tasks.spawn(async move { worker.fetch_histories(sender.subscribe()).await });
         let worker = Arc::clone(&self);
         tasks.spawn(async move { probes::run(&worker.client, &worker.job_failed).await });
         self.fill_caches().await;
+    }
+
+    /// Fetches the history of each repository for which this runner is enrolled, once. Begins only while no job runs.
+    async fn fetch_histories(&self, mut rules: watch::Receiver<Option<InForce>>) {
+        // For each address, the time of the last failure and the pause after it. `None` after a success.
+        let mut tried: BTreeMap<String, Option<(Monotonic, Duration)>> = BTreeMap::new();
+        loop {
+            let repositories = rules.borrow_and_update().as_ref().map(|it| self.repositories(it));
+            for (repository, address) in repositories.unwrap_or_default() {
+                let pause = match tried.get(&address) {
+                    None => RULES_INTERVAL,
+                    Some(Some((failed_at, pause))) if failed_at.elapsed() >= *pause => FETCH_PAUSE_MAX.min(*pause * 2),
+                    Some(_) => continue,
+                };
+                self.fetching.send_replace(Some(repository.clone()));
+                if self.busy.load(Ordering::Relaxed) == 0 {
+                    let fetched = fetch_history(&self.sandbox, &address);
+                    match &fetched {
+                        Ok(()) => tracing::info!(%repository, "fetched the history"),
+                        // The probes report a repository that does not answer.
+                        Err(failure) => tracing::debug!(%repository, %failure, "cannot fetch the history yet"),
+                    }
+                    tried.insert(address, fetched.is_err().then(|| (Monotonic::now(), pause)));
+                }
+                self.fetching.send_replace(None);
+                // A stopping runner ends here, and not after the last repository.
+                tokio::task::yield_now().await;
+            }
+            if rules.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The repositories for which this runner is enrolled, each with its path or URL.
+    fn repositories(&self, rules: &InForce) -> Vec<(Name, String)> {
+        let name = &self.client.credentials().identity().name;
+        let own = rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none());
+        let with_address = |it: &Name| Some((it.clone(), probes::address_of(&self.client, rules, it)?));
+        own.flat_map(|it| &it.scopes).filter_map(with_address).collect()
     }
 
     /// Runs each check that has passed here once more on the head of its branch, after a landing. Begins only while
     /// no job runs. Never returns.
     async fn fill_caches(&self) {
         loop {
+            if !self.passed().iter().any(|it| it.is_due) {
+                self.cache_due.notified().await;
+            }
             world::sleep(FILL_INTERVAL).await;
             let passed = self.passed().clone();
             for Passed { job, .. } in passed.into_iter().filter(|it| it.is_due) {
@@ -207,6 +272,18 @@ impl ClientWorker {
             Ok(verdict) => tracing::info!(commit, %verdict, "ran a check to fill its cache"),
             Err(failure) => tracing::warn!(%failure, "cannot fill a cache"),
         }
+    }
+}
+
+/// Reads the rules for the parts of the runner that wait for a change in them. Never returns.
+async fn read_rules(client: Client, rules: watch::Sender<Option<InForce>>) {
+    loop {
+        if let Ok(client) = client.for_call().await
+            && let Ok(read) = client.in_force().await
+        {
+            rules.send_replace(Some(read));
+        }
+        world::sleep(world::poll_pause(RULES_INTERVAL)).await;
     }
 }
 

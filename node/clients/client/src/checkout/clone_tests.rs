@@ -183,6 +183,18 @@ async fn a_kept_checkout_has_exactly_the_files_of_its_next_commit() {
 }
 
 #[test]
+fn a_job_begins_with_the_history_that_was_fetched_early() {
+    let bench = Bench::new();
+    let host = Host { bench: &bench, disk_bytes_max: 1 << 20 };
+    let early = bench.id("main");
+    crate::runner::fetch_history(&host, &bench.source()).expect("the history");
+    bench.shell("git update-ref refs/heads/main $(git commit-tree -m unrelated HEAD^{tree})");
+    let attest = Attest::of(id("test"), &id("demo"), &bench.source(), "main", &Text::lossy("ls"), 60);
+    let workspace = Workspace::fetch(&host, &attest).expect("a clone");
+    assert!(workspace.git().commit(&early, ObjectFormat::Sha1).is_ok());
+}
+
+#[test]
 fn an_editable_checkout_changes_to_another_commit_or_not_at_all() {
     let bench = Bench::new();
     let (git, base) = bench.fetched();

@@ -5,6 +5,7 @@
 //! a reviewer judges outside a run.
 
 mod base;
+mod early_fetch;
 mod judge;
 mod measure;
 mod old_tests;
@@ -33,6 +34,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
 pub use base::RecentResults;
+pub use early_fetch::fetch_history;
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
