@@ -31,8 +31,8 @@ use redlatch_base::world;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::Refs;
 use redlatch_link::rebuild::Objects;
-use sha1_checked::Sha1;
-use sha2::{Digest as _, Sha256};
+use redlatch_types::Digest;
+use sha1_checked::{Digest as _, Sha1};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::environment::{self, blocking};
@@ -147,12 +147,7 @@ impl ObjectFormat {
                 let result = hash.try_finalize();
                 (!result.has_collision()).then(|| result.hash().to_vec())
             }
-            ObjectFormat::Sha256 => {
-                let mut hash = Sha256::new();
-                hash.update(head.as_bytes());
-                hash.update(content);
-                Some(hash.finalize().to_vec())
-            }
+            ObjectFormat::Sha256 => Some(Digest::of_parts(&[head.as_bytes(), content]).0.to_vec()),
         }
     }
 }
