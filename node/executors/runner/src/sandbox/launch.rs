@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -151,7 +151,10 @@ impl Launch {
         let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
-        let user = is_host_root().then(random_account);
+        // A kept checkout keeps its account, because a new owner would void the remembered hash of every file.
+        let owner = fs::metadata(tree).map(|it| it.uid()).ok();
+        let owner = owner.filter(|it| is_isolated && (FIRST_USER..FIRST_USER + 512).contains(it));
+        let user = is_host_root().then(|| owner.unwrap_or_else(random_account));
         if let Some(user) = user {
             if !is_isolated {
                 // Without mounts, the command's account must pass through the two folders above its checkout.
@@ -398,7 +401,10 @@ fn random_account() -> u32 {
 }
 
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
-    let status = Command::new("chown").args(["-R", "-h", &format!("{user}:{user}")]).args(paths).status()?;
+    let mut find = Command::new(program("find")?);
+    find.args(paths.map(std::path::absolute).collect::<io::Result<Vec<_>>>()?);
+    find.args(["!", "-uid", &user.to_string(), "-exec"]).arg(program("chown")?);
+    let status = find.args(["-h", &format!("{user}:{user}"), "{}", "+"]).status()?;
     if !status.success() {
         return Err(io::Error::other("cannot give the checkout to another account"));
     }
