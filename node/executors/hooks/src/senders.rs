@@ -7,6 +7,7 @@
 //!
 //! The service only confirms. After any other answer, or none, the hook makes all checks itself.
 
+use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -38,9 +39,10 @@ const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, A
 const SOCKET: &str = "senders.socket";
 /// The service's only answer.
 const CONFIRMED: [u8; 9] = *b"confirmed";
-/// How long the hook waits for the service, and the service for the nodes.
-const TIMEOUT: Duration = Duration::from_millis(500);
-/// Longest question, in bytes. The refs come before the options, so only options can be cut off.
+/// How long the hook waits for the service, and the service for the nodes. Each of the service's three calls can wait a
+/// quarter of a second for a silent node.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The service reads no question of this many bytes.
 const QUESTION_BYTES_MAX: u64 = 4 * STDIN_BYTES_MAX;
 
 /// A gate with its connections, and the digests of its files.
@@ -97,7 +99,7 @@ pub(super) async fn are_confirmed(config: &Path, stdin: &[u8], options: &[String
     world::timeout(TIMEOUT, ask).await.ok().flatten() == Some(CONFIRMED)
 }
 
-/// Answers the hooks, one after the other. It has a thread of its own, so that it delays no rollback. Never returns.
+/// Answers one hook at a time. It has a thread of its own, so that it delays no rollback. Never returns.
 pub(super) async fn serve(config: PathBuf, state: PathBuf, format: ObjectFormat) {
     on_own_thread(async move || {
         if let Err(error) = answer_hooks(&config, &state, format).await {
@@ -112,28 +114,59 @@ pub(super) async fn serve(config: PathBuf, state: PathBuf, format: ObjectFormat)
 async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::Result<()> {
     file::create_private_folder(state).map_err(io::Error::other)?;
     let folder = File::open(state)?;
-    // An earlier service may have left its socket.
-    let _ = fs::remove_file(state.join(SOCKET));
+    if UnixStream::connect(socket_in(&folder)).await.is_err() {
+        // An earlier service may have left its socket.
+        let _ = fs::remove_file(state.join(SOCKET));
+    }
     let listener = UnixListener::bind(socket_in(&folder))?;
     let mut kept = None;
     loop {
-        let (mut stream, _) = listener.accept().await?;
-        let earlier = kept.take();
-        let answer = async {
-            let mut question = Vec::new();
-            (&mut stream).take(QUESTION_BYTES_MAX).read_to_end(&mut question).await.ok()?;
-            let requests = parse(&question, config, format)?;
-            let digests = file_digests(config).ok()?;
-            let mut configured = match earlier.filter(|(_, it)| *it == digests) {
-                Some((configured, _)) => configured,
-                None => LoadedGate::load(config).await.ok()?,
-            };
-            if confirms(&mut configured, &requests).await.ok()? {
-                stream.write_all(&CONFIRMED).await.ok()?;
-            }
-            Some::<KeptGate>((configured, digests))
+        let stream = next_hook(&listener).await;
+        let answer = world::timeout(TIMEOUT, answer(stream, kept.take(), config, format));
+        kept = tokio::select! {
+            biased;
+            gate = answer => gate.ok().flatten(),
+            never = turn_away(&listener) => match never {},
         };
-        kept = world::timeout(TIMEOUT, answer).await.ok().flatten();
+    }
+}
+
+/// Answers one hook. Returns the gate for the next one, unless something has failed.
+async fn answer(
+    mut stream: UnixStream,
+    kept: Option<KeptGate>,
+    config: &Path,
+    format: ObjectFormat,
+) -> Option<KeptGate> {
+    let mut question = Vec::new();
+    let mut limited = (&mut stream).take(QUESTION_BYTES_MAX);
+    limited.read_to_end(&mut question).await.ok().filter(|_| limited.limit() > 0)?;
+    let requests = parse(&question, config, format)?;
+    let digests = file_digests(config).ok()?;
+    let mut configured = match kept.filter(|(_, it)| *it == digests) {
+        Some((configured, _)) => configured,
+        None => LoadedGate::load(config).await.ok()?,
+    };
+    if confirms(&mut configured, &requests).await.ok()? {
+        stream.write_all(&CONFIRMED).await.ok()?;
+    }
+    Some((configured, digests))
+}
+
+/// Closes each connection at once, so that its hook asks the nodes and does not wait for the busy service.
+async fn turn_away(listener: &UnixListener) -> Infallible {
+    loop {
+        drop(next_hook(listener).await);
+    }
+}
+
+async fn next_hook(listener: &UnixListener) -> UnixStream {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => return stream,
+            // For example, the process has no free file descriptor.
+            Err(_) => world::sleep(TIMEOUT).await,
+        }
     }
 }
 

@@ -181,7 +181,7 @@ async fn the_service_confirms_only_enrolled_senders_and_the_hook_works_without_i
         bench.push(&[&bench.candidate_option(signer, "repo", commit)], &format!("{commit}:{reference}"))
     };
     // This test reads no page of the service.
-    let watch = Watch::start(&bench, SocketAddr::from(([127, 0, 0, 1], 0)));
+    let mut watch = Watch::start(&bench, SocketAddr::from(([127, 0, 0, 1], 0)));
     let key = bench.at("gate.tls.key");
     let hidden = bench.at("hidden.key");
     // The first push makes the service connect. Without the key, the hook cannot ask the nodes itself.
@@ -193,8 +193,9 @@ async fn the_service_confirms_only_enrolled_senders_and_the_hook_works_without_i
         fs::rename(&hidden, &key).expect("moved back");
         enrolled.code == 0
     };
-    // The service must have read the key before it is hidden.
+    // The service cannot start without the key.
     while !bench.at("state/senders.socket").exists() {
+        assert!(watch.process.try_wait().expect("a child").is_none(), "the service has ended");
         std::thread::yield_now();
     }
     // The hook does not wait for a service that is slow, or busy with the state.
