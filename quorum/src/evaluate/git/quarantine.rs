@@ -58,7 +58,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
     \tpackedGitWindowSize = 16m\n\tpackedGitLimit = 128m\n\
     [fetch]\n\tunpackLimit = 1\n[gc]\n\tauto = 0\n[maintenance]\n\tauto = false\n\
-    [protocol]\n\tversion = 2\n[submodule]\n\trecurse = false\n";
+    [protocol]\n\tversion = 2\n[submodule]\n\trecurse = false\n[init]\n\tdefaultRefFormat = files\n";
 
 /// Settings of the clones.
 #[derive(Clone, Debug)]
