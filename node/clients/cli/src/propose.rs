@@ -330,7 +330,7 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let try_check = async |check: &_| trial::try_check(&client, check, common.dir.as_deref()).await;
     let (check, result) = client.choose_checkout(check, try_check).await?;
     trial::report(&result);
-    let answer = client.propose_tried(&check, async |_: &_| Ok(result.verdict), proposal.terms()).await?;
+    let answer = client.propose_tried(&check, async |it: &_| result.verdict_on(it), proposal.terms()).await?;
     common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 

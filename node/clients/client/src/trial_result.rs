@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use redlatch_journal::summary::TrialVerdict;
+use redlatch_types::records::CheckV1;
 use serde::{Deserialize, Serialize};
+
+use crate::failure::Failure;
 
 /// The file in a development organism that has the last [`Trial`].
 pub const FILE: &str = "trial.json";
@@ -40,6 +43,17 @@ impl Trial {
     /// Whether the command has run in an overlay of the checkout.
     pub fn has_used_overlay(&self) -> bool {
         self.text.lines().next_back() == Some(USED_OVERLAY)
+    }
+
+    /// The verdict, if the trial has run exactly this check.
+    ///
+    /// # Errors
+    /// [`Failure`] for another check.
+    pub fn verdict_on(&self, check: &CheckV1) -> Result<TrialVerdict, Failure> {
+        if self.check != check.digest().to_string() {
+            return Err(Failure::usage("the rules have changed during the trial; repeat the command"));
+        }
+        Ok(self.verdict)
     }
 
     /// The last trial in the folder of a development organism.

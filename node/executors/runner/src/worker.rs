@@ -24,6 +24,8 @@ use crate::sandbox::Bubblewrap;
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.
 const RULES_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a check waits for the early fetch of its repository. That fetch may hang on a dead connection.
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The longest pause after a failed early fetch. Forges ban an address after many refused logins.
 const FETCH_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 /// How often an idle runner looks whether a passed commit has landed.
@@ -123,7 +125,9 @@ impl ClientWorker {
         proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
         let run = async {
             // Otherwise the job would fetch the same history a second time.
-            let _ = self.fetching.subscribe().wait_for(|it| it.as_ref() != Some(&check.repository)).await;
+            let mut fetching = self.fetching.subscribe();
+            let _ =
+                world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository))).await;
             self.client.run_check(&proven, &self.sandbox).await
         };
         let verdict = within(check.time_limit_seconds, run).await?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -63,8 +64,10 @@ const MOUNTS: [&str; 9] =
 const LOWER: &str = "lower";
 /// Where a sandbox with a proxy has the runner's program, which opens the socket.
 const RUNNER: &str = "/redlatch-runner";
-/// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
-const FIRST_USER: u32 = 60_600;
+/// User ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
+const USERS: Range<u32> = 60_600..61_112;
+/// A time in 2001, as `touch` reads it. The ZIP format has no time before 1980.
+const FILE_TIME: &str = "@1000000000";
 /// Runs inside: copies the checkout with its history unless an overlay is there, adds the setup's result and the cache, runs
 /// the script, and keeps the home folder if that is asked for. A file of the commit is never replaced, and what the setup has
 /// put into the home folder is not kept.
@@ -153,7 +156,7 @@ impl Launch {
         let own = tempfile::tempdir_in(parent)?;
         // A kept checkout keeps its account, because a new owner would void the remembered hash of every file.
         let owner = fs::metadata(tree).map(|it| it.uid()).ok();
-        let owner = owner.filter(|it| is_isolated && (FIRST_USER..FIRST_USER + 512).contains(it));
+        let owner = owner.filter(|it| is_isolated && USERS.contains(it));
         let user = is_host_root().then(|| owner.unwrap_or_else(random_account));
         if let Some(user) = user {
             if !is_isolated {
@@ -164,8 +167,8 @@ impl Launch {
             }
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
-        if program.has_overlay && (filled.is_some() || program.installed.is_some()) {
-            renew_times(tree)?;
+        if program.has_overlay {
+            set_times(tree, filled.is_some() || program.installed.is_some())?;
         }
         let moved = program.has_overlay.then(|| MovedTree::new(tree, &own.path().join(LOWER))).transpose()?;
         let history = Some(parent.join(LINKED_HISTORY)).filter(|it| it.is_dir());
@@ -397,7 +400,7 @@ fn own_program() -> io::Result<PathBuf> {
 
 fn random_account() -> u32 {
     let [high, low, ..] = random().0;
-    FIRST_USER + u32::from(u16::from_be_bytes([high, low]) % 512)
+    USERS.start + u32::from(u16::from_be_bytes([high, low])) % (USERS.end - USERS.start)
 }
 
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
@@ -416,11 +419,19 @@ pub(crate) fn take_back(tree: &Path) -> io::Result<()> {
     if is_host_root() { give_to(0, [tree].into_iter()) } else { Ok(()) }
 }
 
-/// Makes each file of a checkout as new as in a copy. Otherwise a kept file could be older than a result that another commit
-/// has left in the cache, and a build tool would use that result.
-fn renew_times(tree: &Path) -> io::Result<()> {
+/// Replaces the times that earlier jobs have left in a checkout, because build tools compare them.
+///
+/// Beside a cache or the result of a setup, each file becomes as new as in a copy. Otherwise all files get [`FILE_TIME`].
+/// That changes only the new ones, so the others keep their remembered hashes.
+fn set_times(tree: &Path, has_earlier_results: bool) -> io::Result<()> {
     let mut find = Command::new(program("find")?);
-    find.arg(tree).arg("-exec").arg(program("touch")?).args(["-h", "-m", "{}", "+"]);
+    find.arg(tree);
+    if has_earlier_results {
+        find.arg("-exec").arg(program("touch")?);
+    } else {
+        find.args(["-newermt", FILE_TIME, "-exec"]).arg(program("touch")?).args(["-d", FILE_TIME]);
+    }
+    find.args(["-h", "-m", "{}", "+"]);
     if !find.status()?.success() {
         return Err(io::Error::other("cannot set the times of the checkout's files"));
     }

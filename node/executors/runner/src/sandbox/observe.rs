@@ -25,7 +25,7 @@ impl Observer for Bubblewrap {
         hosts: &'a Hosts,
         setup: Option<&'a Setup>,
         wants_report: bool,
-        watched: Option<&'a [String]>,
+        watched: Option<&'a [Vec<u8>]>,
     ) -> BoxFuture<'a, Result<ObservedRun, Failure>> {
         Box::pin(async move {
             let failed = |error: io::Error| Failure::new(ExitCode::Error, format!("cannot observe a check: {error}"));
@@ -53,10 +53,10 @@ impl Observer for Bubblewrap {
 }
 
 /// A new file with these paths, which the account of a command can read.
-fn write_list(folder: &Path, paths: &[String]) -> io::Result<NamedTempFile> {
+fn write_list(folder: &Path, paths: &[Vec<u8>]) -> io::Result<NamedTempFile> {
     let mut list = NamedTempFile::new_in(folder)?;
     list.as_file().set_permissions(Permissions::from_mode(0o644))?;
-    list.write_all(String::from_iter(paths.iter().map(|it| format!("./{it}\0"))).as_bytes())?;
+    list.write_all(&Vec::from_iter(paths.iter().flat_map(|it| [b"./", &it[..], b"\0"].concat())))?;
     Ok(list)
 }
 

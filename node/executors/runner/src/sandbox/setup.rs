@@ -187,7 +187,7 @@ impl Bubblewrap {
         is_for_cache: bool,
     ) -> Result<(Program, PathBuf), Failure> {
         let archive = folder.join("archive");
-        // A check runs under another account than its setup.
+        // A check can run under another account than its setup.
         File::create(&archive).and_then(|it| it.set_permissions(Permissions::from_mode(0o644))).map_err(failed)?;
         let command = format!("{SET_PATH}\n{}", self_checking(command, Path::new("/check/pipes"))?);
         let script =

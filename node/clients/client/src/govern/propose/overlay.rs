@@ -27,15 +27,17 @@ impl Client {
         let in_force = self.for_call().await?.in_force().await?;
         let repository = in_force.named_repository(&check.repository)?;
         let with_overlay = |allows_overlay| check.clone().with_options(check.options().with_overlay(allows_overlay));
-        let try_with = async |allows_overlay| {
-            let named = Check { repository: repository.clone(), ..with_overlay(allows_overlay) };
-            trial(&completed(named, &in_force)?).await
+        let record = |allows_overlay| {
+            completed(Check { repository: repository.clone(), ..with_overlay(allows_overlay) }, &in_force)
         };
-        let (allows_overlay, result) = if in_force.feature_level >= TEAM_LEVEL && check.ci.is_none() {
+        let try_with = async |allows_overlay| trial(&record(allows_overlay)?).await;
+        let (allows_overlay, mut result) = if in_force.feature_level >= TEAM_LEVEL && check.ci.is_none() {
             choose(try_with, self.reporter()).await?
         } else {
             (false, try_with(false).await?)
         };
+        // On a machine without overlays, the tried check has allowed one, but has run with a copy.
+        result.check = record(allows_overlay)?.digest().to_string();
         Ok((with_overlay(allows_overlay), result))
     }
 }

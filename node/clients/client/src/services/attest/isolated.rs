@@ -520,12 +520,16 @@ impl<'a> Workspace<'a> {
         Ok(Ran { receipt: receipt(attest, command, candidate, found, run.environment), log: run.log, seen })
     }
 
-    /// The paths of the watched files of a commit.
-    async fn watched(&self, id: &ObjectId) -> Result<Vec<String>, Failure> {
-        let listing = self.list(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
+    /// The paths of the watched files of a commit. They need not be UTF-8.
+    async fn watched(&self, id: &ObjectId) -> Result<Vec<Vec<u8>>, Failure> {
+        let listing = self.list_bytes(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
         // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
-        let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
-        Ok(entries.filter(|(mode, path)| (self.is_watched)(mode, path)).map(|(_, path)| path.to_owned()).collect())
+        let watched_path = |entry: &[u8]| {
+            let path = entry.splitn(2, |it| *it == b'\t').nth(1)?;
+            let mode = str::from_utf8(entry.get(..6)?).ok()?;
+            (self.is_watched)(mode, &String::from_utf8_lossy(path)).then(|| path.to_vec())
+        };
+        Ok(listing.split(|it| *it == 0).filter_map(watched_path).collect())
     }
 
     async fn run_task(

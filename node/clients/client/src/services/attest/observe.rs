@@ -32,7 +32,7 @@ pub trait Observer: Send + Sync {
         hosts: &'a Hosts,
         setup: Option<&'a Setup>,
         wants_report: bool,
-        watched: Option<&'a [String]>,
+        watched: Option<&'a [Vec<u8>]>,
     ) -> BoxFuture<'a, Result<ObservedRun, Failure>>;
 }
 

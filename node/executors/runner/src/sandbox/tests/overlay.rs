@@ -1,9 +1,12 @@
 //! Runs commands in overlays of the real sandbox. These tests need bubblewrap 0.11 and Linux 6.6.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+
 use futures::executor::block_on;
 use redlatch_client::propose::Check;
 use redlatch_client::trial::{self, Trial, TrialVerdict};
-use redlatch_types::records::{CheckOptions, ProtectionV1, TestProtection};
+use redlatch_types::records::{CheckOptions, CheckV1, ProtectionV1, TestProtection};
 
 use super::setup::commit;
 use super::*;
@@ -47,7 +50,10 @@ fn try_check(sandbox: &Bubblewrap, setup: &str, command: &str, allows_overlay: b
         ProtectionV1 { repository: check.repository.clone(), ref_prefixes: Vec::new(), allows_submodules: false };
     let repo = source.path().to_string_lossy();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(trial::run(&check, protection, &repo, sandbox)).expect("a trial")
+    let trial = runtime.block_on(trial::run(&check, protection, &repo, sandbox)).expect("a trial");
+    assert!(trial.verdict_on(&check).is_ok());
+    assert!(trial.verdict_on(&CheckV1 { time_limit_seconds: 1, ..check }).is_err());
+    trial
 }
 
 #[test]
@@ -74,18 +80,30 @@ fn a_kept_file_is_newer_than_the_cache() {
 }
 
 #[test]
+fn a_file_of_an_earlier_job_is_as_old_as_a_new_one() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let overlay = overlay_of(&sandbox);
+    let (_folder, tree) = checkout(overlay);
+    let times = || log_of(overlay, task(&tree, "stat -c %Y a folder folder/b | uniq", Cache::None));
+    assert_eq!(times(), "1000000000\n");
+    fs::write(tree.join("a"), "new").expect("written");
+    assert_eq!(times(), "1000000000\n");
+}
+
+#[test]
 fn an_overlay_shows_the_reads_of_its_watched_files() {
     let (sandbox, _data) = sandbox(|_| {});
     let overlay = overlay_of(&sandbox);
     let (_folder, tree) = checkout(overlay);
     let hosts = Hosts::default();
-    let reads = |command, watched: &[&str]| {
-        let watched = Vec::from_iter(watched.iter().map(ToString::to_string));
+    fs::write(tree.join(OsStr::from_bytes(b"caf\xe9")), "").expect("a name in Latin-1");
+    let reads = |command, watched: &[&[u8]]| {
+        let watched = Vec::from_iter(watched.iter().map(|it| it.to_vec()));
         let run = overlay.run_observed(task(&tree, command, Cache::None), &hosts, None, false, Some(&watched));
         let (_, _, observed) = block_on(run).expect("the sandbox must work");
         Vec::from_iter(observed.reads.expect("the reads").into_keys())
     };
-    assert_eq!(reads("cat folder/b", &["a", "folder/b"]), ["folder/b"]);
+    assert_eq!(reads("cat folder/b", &[b"a", b"caf\xe9", b"folder/b"]), ["folder/b"]);
     assert_eq!(reads("cat a folder/b", &[]), [""; 0]);
 }
 
