@@ -8,11 +8,10 @@ use crate::markdown::table;
 pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
 const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
 /// The measures that the README shows.
-const HEADLINES: [&str; 4] = [
+const HEADLINES: [&str; 3] = [
     "landing with a ready receipt, p50",
-    "8 landings, queue: time",
-    "officer's order to HOLD beside 32 ballots, p50",
     "appends per second, 64 clients",
+    "RED signed to latched at a node, saturated, p50",
 ];
 
 /// The table of all measures.
@@ -58,7 +57,10 @@ fn rows(record: &str) -> Result<Vec<[String; 6]>> {
 fn cells(row: &Value) -> Option<[String; 6]> {
     let text = |name: &str| row[name].as_str();
     let value = |name: &str| Some(number(row[name].as_f64()?) + text("unit")?);
-    let measured = value("measured")?;
+    let measured = match text("command")? {
+        "" => value("measured")?,
+        command => format!("see `{command}`"),
+    };
     let reference = match value("reference") {
         Some(reference) => format!("{reference} ({})", text("reference_name")?),
         None => String::new(),
