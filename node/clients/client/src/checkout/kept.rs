@@ -181,8 +181,7 @@ impl Drop for KeptFiles {
 fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
     // A thread cannot raise its priority again, so a thread of a pool will not do.
     let _ = thread::Builder::new().name("hash-kept-files".to_owned()).spawn(move || {
-        // Only on Linux does each thread have its own priority.
-        #[cfg(target_os = "linux")]
+        // Only Linux isolates commands, and there each thread has its own priority.
         let _ = rustix::process::setpriority_process(None, 19);
         let files = entries.0.into_iter().filter_map(|(path, it)| Some((path, it.bytes?)));
         hashes::remember_all(&place, files, format)
