@@ -55,7 +55,6 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
         ("configuration", configuration::page(&sources)),
         ("json", json::page(&sources)),
         ("metrics", metrics::page(&sources)),
-        ("records", records::page(&sources)),
         ("refusals", refusals::page(&sources)),
         ("tools", tools::page(&programs)),
     ];
@@ -68,6 +67,22 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
     };
     for (name, page) in pages {
         write(&format!("docs/reference/{name}.md"), page);
+    }
+    match records::pages(&sources) {
+        Ok(generated) => {
+            // The folder is missing before the first run.
+            for entry in fs::read_dir(records::PAGES).into_iter().flatten() {
+                let file = entry?.path();
+                let path = file.display().to_string();
+                if file.extension().is_some_and(|it| it == "md") && !generated.contains_key(&path) {
+                    write(&path, Err("no topic has this page: remove the file, and the links to it".into()));
+                }
+            }
+            for (path, page) in generated {
+                write(&path, Ok(page));
+            }
+        }
+        Err(error) => write(records::PAGES, Err(error)),
     }
     for (path, name, source, generate) in inserts::ALL {
         let text = generate(&sources::read(source)?);
@@ -82,6 +97,7 @@ fn update(path: &Path, page: &str, only_checks: bool) -> Result<()> {
     } else if only_checks {
         Err("the page differs from the code: run `make docs`, and commit the result".into())
     } else {
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
         Ok(fs::write(path, page)?)
     }
 }

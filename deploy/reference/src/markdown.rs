@@ -18,9 +18,14 @@ pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> St
 
 /// A link to a heading of the same page.
 pub(crate) fn link(text: &str, heading: &str) -> String {
+    link_to("", text, heading)
+}
+
+/// A link to a heading of `page`.
+pub(crate) fn link_to(page: &str, text: &str, heading: &str) -> String {
     let mut anchor = heading.to_lowercase().replace(' ', "-");
     anchor.retain(|it| it.is_alphanumeric() || "-_".contains(it));
-    format!("[{text}](#{anchor})")
+    format!("[{text}]({page}#{anchor})")
 }
 
 /// The description of `name` as one line of Markdown. Fails if there is none.

@@ -1,21 +1,23 @@
-//! The page of CBOR records: every type of redlatch-types that has an encoding.
+//! The pages of CBOR records: every type of redlatch-types that has an encoding, by topic.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use syn::{Item, LitStr, Token};
 
 use crate::defaults::Evaluator;
-use crate::markdown::{described, link, opening, prose, table};
+use crate::markdown::{described, link_to, opening, prose, table};
 use crate::model::{Definition, Type};
 use crate::sources::{File, Sources, entries};
 use crate::{Result, macros};
 
 const FOLDER: &str = "proto/types/src/";
+/// The folder of the topics' pages. The index has the same path, with `.md`.
+pub(crate) const PAGES: &str = "docs/reference/records";
 const INTRODUCTION: &str = "\
 These are the records that parties sign and that the journal stores. You need them only to read or verify a journal
-with a program of your own. Start at [Event](#event), which says what has happened, or at [RawCommand](#rawcommand),
-which asks for it. The [limits and feature levels](#limits-and-feature-levels) come last. The private stores of the
-processes are not listed here.
+with a program of your own. Start at [Event](records/journal.md#event), which says what has happened, or at
+[RawCommand](records/journal.md#rawcommand), which asks for it. The records refer to constants, which are in
+[Limits and feature levels](records/limits.md). The private stores of the processes are not listed here.
 
 The encoding is deterministic CBOR (RFC 8949 §4.2), so every value has exactly one encoding, which can be hashed and
 signed. Lengths are definite, integers take their shortest form, and there are no floats. A decoder refuses any other
@@ -26,45 +28,98 @@ encoding, a repeated key and an unknown key.
 - A *choice* is an array of two items: the number of the variant, and an array of its fields.
 - A *number* stands for one value of a list.
 
-A signed record travels in an [Envelope](#envelope). The Ed25519 signature covers
+A signed record travels in an [Envelope](records/basics.md#envelope). The Ed25519 signature covers
 `\"redlatch/v1/\" || type || 0x00 || organism id || organism epoch || sha256(body)`, so it is valid for no other kind of
 record and in no other organism.";
+
+/// File, title and modules of each topic's page. docs/README.md must list the page too.
+const TOPICS: [(&str, &str, &str); 8] = [
+    ("basics.md", "Ids, signatures and common types", "base bytes ids sign tree"),
+    ("journal.md", "Commands and events", "client command event grievance time"),
+    (
+        "intents.md",
+        "Intents, votes and effects",
+        "action ballot binding call clause decision effect findings intent transaction verdict",
+    ),
+    (
+        "landings.md",
+        "Landings, checks and the queue",
+        "block check check_options declined forge forge_ci gate notes old_tests queue refs served_paths",
+    ),
+    ("missions.md", "Missions and releases", "mission mission_event release run step_terms usage"),
+    ("stops.md", "Stops and rollbacks", "alarm beat mandate pulse red rollback safety status"),
+    ("governance.md", "Rules and approvals", "admission bundled evidence governance human in_force"),
+    ("founding.md", "Founding, the roster and the root key", "class founding genesis replacement root roster"),
+];
 
 /// The types with an encoder of their own.
 const BY_HAND: [(&str, &str); 4] = [
     ("BoundedText", "a text string"),
     ("Bytes", "a byte string"),
-    ("Frontier", "a map with the number of leaves at key 0, and a list of [Digest](#digest) at key 1"),
+    ("Frontier", "a map with the number of leaves at key 0, and a list of [Digest](basics.md#digest) at key 1"),
     ("Name", "a text string"),
 ];
 
 struct Writer {
-    names: BTreeSet<String>,
+    /// The page of each type.
+    pages: BTreeMap<String, &'static str>,
     /// The type's name in the signed bytes, for each record that can be signed.
     signed: BTreeMap<String, String>,
 }
 
-pub(crate) fn page(sources: &Sources) -> Result<String> {
+/// The index and the pages of the topics, by their paths.
+pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
     let files = sources.0.iter().filter_map(|file| Some((file.path.strip_prefix(FOLDER)?, file)));
-    let files = files.map(|(name, file)| Ok((name, file, definitions(file)?))).collect::<Result<Vec<_>>>()?;
+    let (mut modules, mut type_pages) = (Vec::new(), BTreeMap::new());
+    for (name, file) in files {
+        let types = definitions(file)?;
+        if !types.is_empty() {
+            let topic = topic_of(name)?;
+            type_pages.extend(types.iter().map(|it| (it.name.clone(), topic)));
+            modules.push((topic, name, file, types));
+        }
+    }
     let signed = entries(sources.file(&format!("{FOLDER}records/mod.rs"))?.call_of("record")?, |input| {
         let (record, _, name): (syn::Type, Token![=], LitStr) = (input.parse()?, input.parse()?, input.parse()?);
         Ok((Type::read(&record).name, name.value()))
     })?;
-    let names = files.iter().flat_map(|(_, _, types)| types).map(|it| it.name.clone()).collect();
-    let writer = Writer { names, signed: BTreeMap::from_iter(signed) };
-    let (mut index, mut sections) = (Vec::new(), String::new());
-    for (name, file, types) in files.iter().filter(|(_, _, types)| !types.is_empty()) {
-        let doc = Definition::new(None, &file.syntax()?.attrs)?.doc;
-        let about = described(name, doc.split("\n\n").next().unwrap_or_default())?;
-        sections += &format!("\n## `{name}`\n\n{about}\n");
-        index.push([link(&format!("`{name}`"), name), about]);
-        for definition in types {
-            sections += &writer.section(definition).map_err(|error| format!("{name}: {}: {error}", definition.name))?;
+    let writer = Writer { pages: type_pages, signed: BTreeMap::from_iter(signed) };
+    let (mut index, mut pages) = (Vec::new(), BTreeMap::new());
+    for (page, title, _) in TOPICS {
+        let (target, mut links, mut sections) = (format!("records/{page}"), Vec::new(), String::new());
+        for (_, name, file, types) in modules.iter().filter(|(topic, ..)| *topic == page) {
+            let doc = Definition::new(None, &file.syntax()?.attrs)?.doc;
+            let about = described(name, doc.split("\n\n").next().unwrap_or_default())?;
+            sections += &format!("\n## `{name}`\n\n{about}\n");
+            links.push(link_to(&target, &format!("`{name}`"), name));
+            for it in types {
+                sections += &writer.section(it).map_err(|error| format!("{name}: {}: {error}", it.name))?;
+            }
         }
+        let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent");
+        pages.insert(format!("{PAGES}/{page}"), topic_page(title, &sections));
+        index.push([format!("[{title}]({target})"), links.join(", ")]);
     }
-    let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent") + &limits(sources)?;
-    Ok(opening("Records", &format!("`{FOLDER}`"), INTRODUCTION) + &table(["source", "records"], &index) + &sections)
+    pages.insert(format!("{PAGES}/limits.md"), topic_page("Limits and feature levels", &limits(sources)?));
+    let index = opening("Records", &format!("`{FOLDER}`"), INTRODUCTION) + &table(["topic", "sources"], &index);
+    pages.insert(format!("{PAGES}.md"), index);
+    Ok(pages)
+}
+
+/// The page of a source file. A submodule is on the page of its parent, and the folder `records` does not count.
+fn topic_of(name: &str) -> Result<&'static str> {
+    let module = name.trim_start_matches("records/").split(['/', '.']).next().unwrap_or_default();
+    match TOPICS.into_iter().find(|(_, _, modules)| modules.split(' ').any(|it| it == module)) {
+        Some((page, ..)) => Ok(page),
+        None => Err(format!("{FOLDER}{name} has no topic: add `{module}` to TOPICS in {}", file!()).into()),
+    }
+}
+
+/// A page in [`PAGES`]. Links to the rest of the manual start one folder deeper than those of other generated pages.
+fn topic_page(title: &str, body: &str) -> String {
+    let body = body.replace("](../", "](../../").replace("](refusals.md)", "](../refusals.md)");
+    opening(title, &format!("`{FOLDER}`"), "[Records](../records.md) explains the encoding and lists all topics.")
+        + &body
 }
 
 /// The constants to which the comments of the records refer.
@@ -79,7 +134,7 @@ fn limits(sources: &Sources) -> Result<String> {
         }
     }
     rows.sort();
-    Ok(format!("\n## Limits and feature levels\n{}", table(["name", "value", "meaning"], &rows)))
+    Ok(table(["name", "value", "meaning"], &rows))
 }
 
 fn definitions(file: &File) -> Result<Vec<Definition>> {
@@ -179,7 +234,7 @@ impl Writer {
             ("()", items) => {
                 format!("array ({})", items.iter().map(|it| self.kind(it)).collect::<Result<Vec<_>>>()?.join(", "))
             }
-            (name, _) if self.names.contains(name) => link(name, name),
+            (name, _) if self.pages.contains_key(name) => link_to(self.pages[name], name, name),
             (name, _) => return Err(format!("the generator does not know the encoding of {name}").into()),
         })
     }

@@ -62,6 +62,40 @@ fn lists_the_refusals_of_the_journal_of_executors_and_of_passkeys() {
     assert!(page.contains("| `long` | Too long. |\n"), "{page}");
 }
 
+/// The pages of records for an id, and for a reply in the file `path`.
+fn record_pages(path: &str) -> Result<std::collections::BTreeMap<String, String>> {
+    let reply = "//! Replies.\n/// See docs/a.md.\n#[derive(Encode)] struct Reply {\n\
+        /// Who.\n#[n(0)] id: Id,\n/// Why.\n#[n(1)] why: Refusal }";
+    records::pages(&sources(&[
+        (path, reply),
+        ("proto/types/src/ids.rs", "//! Ids.\nnumber_id! {\n/// An id.\nId; }"),
+        ("proto/types/src/limits.rs", "/// Most.\npub const MAX: u32 = 7;"),
+        ("proto/types/src/records/mod.rs", r#"record! { Reply = "reply"; }"#),
+    ]))
+}
+
+#[test]
+fn a_record_is_on_the_page_of_its_module_and_links_to_other_pages() {
+    let pages = record_pages("proto/types/src/event/reply.rs").unwrap();
+    for (page, expected) in [
+        (".md", "[`event/reply.rs`](records/journal.md#eventreplyrs)"),
+        ("/basics.md", "\n### Id\n"),
+        ("/journal.md", "| 0 | `id` | [Id](basics.md#id) | Who. |"),
+        ("/journal.md", "[refusal number](../refusals.md)"),
+        ("/journal.md", "See [a](../../a.md)."),
+        ("/limits.md", "| `MAX` | 7 | Most. |"),
+    ] {
+        let text = &pages[&format!("{}{page}", records::PAGES)];
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn rejects_a_file_of_records_without_a_topic() {
+    let message = record_pages("proto/types/src/records/new.rs").unwrap_err().to_string();
+    assert!(message.contains("records/new.rs has no topic: add `new` to TOPICS"), "{message}");
+}
+
 #[test]
 fn comments_lose_their_rustdoc_syntax() {
     let text = markdown::prose("A [`crate::a::B`] of <T>\n or `<U>`. See docs/a.md#b.");
