@@ -13,6 +13,7 @@ redlatch_files() {
 # The files whose reads are observed. An overlay records no read of a file until a change, such as `touch`, has copied it.
 redlatch_watched() {
     if [ -n "$redlatch_list" ]; then
+        # shellcheck disable=SC2185 # The list has the paths.
         find -files0-from "$redlatch_list" -maxdepth 0 -regextype posix-extended \
             ! -regex '.*/(node_modules|\.venv|\.tox|\.nox)(/.*)?' -type f "$@"
     else
