@@ -86,7 +86,9 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
     let writer = Writer { pages: type_pages, signed: BTreeMap::from_iter(signed) };
     let (mut index, mut pages) = (Vec::new(), BTreeMap::new());
     for (page, title, _) in TOPICS {
-        let (target, mut links, mut sections) = (format!("records/{page}"), Vec::new(), String::new());
+        let target = format!("records/{page}");
+        let mut links = Vec::new();
+        let mut sections = String::new();
         for (_, name, file, types) in modules.iter().filter(|(topic, ..)| *topic == page) {
             let doc = Definition::new(None, &file.syntax()?.attrs)?.doc;
             let about = described(name, doc.split("\n\n").next().unwrap_or_default())?;
