@@ -294,14 +294,14 @@ fn a_receipt_for_another_command_does_not_count(clone: &Checkout) {
 
 fn persons_decide_a_redefinition_and_a_waiver(clone: &Checkout) {
     clone.commit("check.sh", &format!("echo begin\n{SCRIPT}"));
-    let landing = clone.landing("", "0 of 1 persons approve");
+    let landing = clone.landing("", "waiting for 1 approval");
     let read = clone.approve();
     assert!(read.contains("0 of 1 tries failed") && read.contains("defin"), "{read}");
     landing.assert_exit(0, &[]);
 
     clone.commit("waived", "");
     clone.run("land --waive lint").assert_exit(2, &["no check named lint"]);
-    let landing = clone.landing("--waive test", "0 of 1 persons approve");
+    let landing = clone.landing("--waive test", "waiting for 1 approval");
     let read = clone.approve();
     assert!(read.to_lowercase().contains("waive"), "{read}");
     landing.assert_exit(0, &[]);
@@ -548,7 +548,7 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
     };
     other.commit("urgent", "");
     let urgent = other
-        .landing(&format!("--ref urgent --waive test --repo {}", organism.bare().display()), "0 of 1 persons approve");
+        .landing(&format!("--ref urgent --waive test --repo {}", organism.bare().display()), "waiting for 1 approval");
     other.approve();
     urgent.assert_exit(0, &[]);
 

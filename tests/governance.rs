@@ -31,7 +31,7 @@ fn intent_awaiting_approval(organism: &Organism) -> String {
         let intent = frozen["fields"]["intent"].as_str()?.to_owned();
         let shown = organism.tool(&["-o", "json", "intent", "show", &intent]);
         let decision = shown.json()["decision"].to_string();
-        decision.contains("0 of 1 persons approve").then_some(intent)
+        decision.contains("waiting for 1 approval").then_some(intent)
     })
 }
 

@@ -1,6 +1,6 @@
 namespace: redlatch
 name: organism
-version: 1.0.0
+version: 1.1.0
 readme: README.md
 authors: [redlatch]
 description: Founds, grows, upgrades and backs up a redlatch organism

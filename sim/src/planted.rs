@@ -120,7 +120,7 @@ planted! {
 
     Verifier(Verifier::VoteForgotten) "vote-forgotten": "a restarted verifier does not look for its earlier vote",
         "ballots_broken_off" => "verifier_votes_once";
-    Verifier(Verifier::SheetForgotten) "sheet-forgotten": "a verifier does not store which seal sheet it has opened",
+    Verifier(Verifier::SheetForgotten) "sheet-forgotten": "a verifier does not store which seal list it has opened",
         "ballots_broken_off" => "sheet_opened_once";
     Verifier(Verifier::NonceDerived) "nonce-derived": "a verifier derives nonces from the vote alone",
         "ballots_broken_off" => "nonce_once";
@@ -165,7 +165,7 @@ planted! {
         "hostile_coordinator" => "green_before_decisions";
     Journal(Journal::VerdictBeforeTheFreeze) "verdict-before-the-freeze": "a GREEN from before the freeze is accepted",
         "hostile_coordinator" => "green_before_decisions";
-    Journal(Journal::VotesOutsideTheSheet) "votes-outside-the-sheet": "votes count that are not on the seal sheet",
+    Journal(Journal::VotesOutsideTheSheet) "votes-outside-the-sheet": "votes count that are not on the seal list",
         "hostile_coordinator" => "decisions_rest_on_votes";
     Journal(Journal::DecisionBelieved) "decision-believed": "the journal trusts the quorum's record without rebuilding it",
         "hostile_coordinator" => "decisions_rest_on_votes";

@@ -33,7 +33,7 @@ pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout)
     the_manifest_has_the_receipt_the_modes_and_the_binaries(clone);
 
     clone.commit("pay.rules", "echo later\n");
-    let waiting = clone.landing("--waive pay/rules", "0 of 1 persons approve");
+    let waiting = clone.landing("--waive pay/rules", "waiting for 1 approval");
     change(clone, "archive pay", "there are no blocks");
     waiting.assert_exit(REFUSED, &["stale_scope"]);
 }

@@ -139,7 +139,7 @@ fn the_ci_runs_the_old_tests_too(team: &Team) {
     let restored = format!("{}:first.test", run["head_sha"].as_str().expect("an id"));
     assert_eq!(team.clone.landed(&restored), team.clone.landed("main:first.test"));
     team.show("workflow_runs", &run, json!([{ "conclusion": "failure" }]));
-    landing.wait_for("0 of 1 persons approve");
+    landing.wait_for("waiting for 1 approval");
     assert!(team.clone.approve().contains("fails the base's tests"));
     landing.assert_exit(0, &["first.test has changed", "fails the base's tests"]);
 }

@@ -48,5 +48,5 @@ fn only_a_landed_head_of_a_protected_branch_fills_a_cache_or_is_a_base() {
     clone.commit("name", "f");
     clone.run("land --ref scratch").assert_exit(0, &[]);
     clone.commit("name", "g");
-    clone.landing("--ref release/2", "0 of 1 persons approve");
+    clone.landing("--ref release/2", "waiting for 1 approval");
 }

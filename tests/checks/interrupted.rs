@@ -4,7 +4,7 @@ use super::*;
 
 const INDETERMINATE: i32 = 5;
 const CONTINUES: &str = "continuing your open intent";
-const WAITS: &str = "0 of 1 persons approve";
+const WAITS: &str = "waiting for 1 approval";
 
 /// Starts a landing that persons decide, and kills it while it waits. Returns whether it has continued an intent.
 fn interrupt(clone: &Checkout, options: &str) -> bool {

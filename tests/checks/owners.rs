@@ -32,7 +32,7 @@ fn an_owned_path_goes_to_its_owners_although_the_agent_has_a_grant() {
 
     // The git gate's service does not run yet, so this landing bypasses the queue.
     clone.commit("prices.pay", "1\n");
-    let landing = clone.landing("", "persons approve");
+    let landing = clone.landing("", ": redlatch approve");
     organism.approve("deputy", &awaiting(&clone, &["deputy"])).assert_exit(0, &["1 of deputy for *.pay"]);
     landing.assert_exit(0, &[]);
 

@@ -310,7 +310,7 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
 
     drop(service);
     second.commit("alone", "");
-    let landing = second.landing("--rebase --ask", "0 of 1 persons approve");
+    let landing = second.landing("--rebase --ask", "waiting for 1 approval");
     clone.approve();
     landing.assert_exit(0, &["pushed: the git gate accepted it"]);
 }

@@ -18,7 +18,7 @@ fn project(folder: &StateFolder, run: &str) -> Checkout {
 
 /// Lets persons see the last commit, and takes it back. Returns what `land` and `intent show` have printed.
 fn shown_to_persons(clone: &Checkout) -> String {
-    let landing = clone.landing("", "0 of 1 persons approve");
+    let landing = clone.landing("", "waiting for 1 approval");
     let output = landing.0.output();
     let intent = &output.split_once("redlatch approve ").expect("an intent").1[..64];
     let shown = clone.run(&format!("intent show {intent}")).out;
@@ -73,7 +73,7 @@ fn without_a_report_a_script_defines_the_check_but_the_code_under_test_does_not(
 
     // The verifiers refuse more than 1 MiB, and have no other objection.
     clone.commit("large", &"x\n".repeat(600_000));
-    let landing = clone.landing("", "0 of 1 persons approve");
+    let landing = clone.landing("", "waiting for 1 approval");
     assert!(clone.approve().contains("EXCEEDS the verifiers' limit on: size: file large has 1200000 bytes"));
     landing.assert_exit(0, &["persons decide: size: file large"]);
 

@@ -299,7 +299,7 @@ fn a_sealed_verdict_needs_tokens_too(crew: &mut Crew) {
     crew.organism.propose_and_approve(&Vec::from_iter(rule.split(' ')));
     let author = Checkout { subject: "first".to_owned(), ..Checkout::of(&crew.organism, "author") };
     author.commit("one", "a line\n");
-    let _landing = author.landing("--ask", "0 of 1 persons approve");
+    let _landing = author.landing("--ask", "waiting for 1 approval");
     eventually("the limit refuses the call", STEP_TIMEOUT, || {
         crew.services["reviewer"].process.output().contains("the rest of `tokens_max`").then_some(())
     });
@@ -450,7 +450,7 @@ fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
         r#"[ -e feature ]; [ ! -e one ]; told '+early line'; told '+late line'; told 'first, commits'
         echo '{"verdict": "CHANGE", "summary": "hidden words"}'"#,
     );
-    let landing = author.landing("--ask", "0 of 1 persons approve");
+    let landing = author.landing("--ask", "waiting for 1 approval");
     evidence(crew, "seal", 1);
     let log = crew.services["reviewer"].process.output();
     crew.kill("reviewer");
@@ -464,7 +464,7 @@ fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
     assert_eq!(evidence(crew, "reveal", 1)[0]["detail"], "CHANGE");
 
     author.commit("three", "wrong\n");
-    let landing = author.landing("--ask", "0 of 1 persons approve");
+    let landing = author.landing("--ask", "waiting for 1 approval");
     let seals = evidence(crew, "seal", 2);
     let intent = seals[1]["about"].as_str().expect("an intent");
     for person in ["approver", "deputy"] {

@@ -20,7 +20,7 @@ pub(crate) fn no_service_measures_reviews_or_works(organism: &Organism, runner: 
     eventually("the measurer refuses", STEP_TIMEOUT, || runner.page("/readyz")?.1.contains(REFUSAL).then_some(()));
 
     clone.commit("unreviewed", "1\n");
-    let _landing = clone.landing("--ref topic --waive test", "0 of 1 persons approve");
+    let _landing = clone.landing("--ref topic --waive test", "waiting for 1 approval");
     eventually("the reviewer refuses", STEP_TIMEOUT, || reviewer.process.output().contains(REFUSAL).then_some(()));
 
     let await_refusal = |duty: &str| {

@@ -87,13 +87,23 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
                 OrganismKind::Development => format!("redlatch approve {intent}"),
                 OrganismKind::Production => "redlatch console".to_owned(),
             };
-            Some(format!("{persons} of {required} persons approve: {command}"))
+            missing_approvals(persons as u64, required).map(|missing| format!("waiting for {missing}: {command}"))
         }
         AuthorityVariant::Policy => {
             let receipts = context.support().receipts(intent).len();
             Some(format!("{receipts} gate receipts received for the policy"))
         }
         AuthorityVariant::AgentQuorum => None,
+    }
+}
+
+/// The approvals that an intent still needs, in words. `None` if it has enough.
+fn missing_approvals(given: u64, required: u64) -> Option<String> {
+    let more = if given > 0 { " more" } else { "" };
+    match required.saturating_sub(given) {
+        0 => None,
+        1 => Some(format!("1{more} approval")),
+        missing => Some(format!("{missing}{more} approvals")),
     }
 }
 
@@ -221,5 +231,12 @@ mod tests {
         assert_eq!(missing_findings(&sealed), None);
         let fetched = v1::ProgressVote { findings: vec![v1::ProgressFinding::default()], ..opened };
         assert_eq!(missing_findings(&fetched), None);
+    }
+
+    #[test]
+    fn asks_only_for_the_approvals_that_are_missing() {
+        assert_eq!(missing_approvals(0, 1).as_deref(), Some("1 approval"));
+        assert_eq!(missing_approvals(1, 3).as_deref(), Some("2 more approvals"));
+        assert_eq!(missing_approvals(1, 1), None);
     }
 }

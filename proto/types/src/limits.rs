@@ -140,7 +140,7 @@ pub const CLOCK_UNFIT_AFTER_MS: u64 = 10_000;
 
 /// Live intents of one subject. An intent is live until it is committed, aborted or expired.
 pub const INTENTS_OPEN_PER_SUBJECT_MAX: usize = 1_024;
-/// Live intents of the organism.
+/// Intents in the state of the organism: the live ones, and those that have finished in the last 24 hours.
 pub const INTENTS_OPEN_MAX: usize = 65_536;
 /// Remembered first outcomes of client commands, for each subject.
 pub const IDEMPOTENCY_PER_SUBJECT_MAX: usize = 65_536;

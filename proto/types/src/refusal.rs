@@ -77,7 +77,7 @@ refusals! {
         "Ask for the variant that the mode requires, or have the mode changed.";
     11 UnknownIntent "unknown_intent"
         "No live intent has this digest; it was never frozen, or it is spent, void or expired."
-        "Freeze the action again as a new intent.";
+        "Ask for the action again.";
     12 UnknownTransaction "unknown_transaction"
         "No live transaction has this id."
         "Ask by idempotency key for its outcome.";
@@ -103,20 +103,20 @@ refusals! {
         "The verdict, capability or nonce was used before."
         "Ask for a new decision on a new intent.";
     20 RedLatched "red_latched"
-        "A RED is latched in the scope; nothing positive passes it."
-        "See `redlatch status` for the latch; only a reset re-opens the scope.";
+        "A RED has stopped this action."
+        "`redlatch status` shows the RED, and the reset that ends it.";
     21 Frozen "frozen"
-        "The scope is frozen."
-        "See `redlatch status` for the grounds; only a reset re-opens the scope.";
+        "A stop covers this action."
+        "`redlatch status` shows the stop, and the reset that ends it.";
     22 EpochFenced "epoch_fenced"
-        "The autonomy epoch was raised; everything issued before it is void."
-        "Freeze the action again under the current epoch.";
+        "A stop or a change of the rules has ended all earlier permissions."
+        "Ask for the action again.";
     23 SentinelRequired "sentinel_required"
         "A valid GREEN of the pinned sentinel is missing."
         "Check that the sentinel runs and reaches the nodes.";
     24 InsufficientQuorum "insufficient_quorum"
         "Fewer than three of the four verifiers approve."
-        "Read the findings of the dissenting votes; a changed candidate is a new intent.";
+        "Repair what the verifiers have found, and ask again.";
     25 InsufficientIndependence "insufficient_independence"
         "The approving verifiers are in fewer than three failure domains."
         "Bring the verifiers of the missing domains back.";
@@ -131,7 +131,7 @@ refusals! {
         "Push the candidate and name its full id.";
     29 StaleHead "stale_head"
         "The resource is not at the expected head."
-        "Rebase on the current head and freeze a new intent.";
+        "Rebase on the current head, and ask again.";
     30 CandidateMismatch "candidate_mismatch"
         "The candidate's digest differs from the one that was frozen."
         "Propose exactly the candidate that should land.";
@@ -140,7 +140,7 @@ refusals! {
         "Wait for its outcome, then prepare again.";
     32 EffectLapsed "effect_lapsed"
         "The effect was not claimed before its deadline."
-        "Freeze the action again.";
+        "Ask for the action again.";
     33 StaleLatchClaim "stale_latch_claim"
         "The latch is already committing or terminal; this attempt lost."
         "Nothing to do: the winning attempt finishes the stop.";

@@ -77,13 +77,13 @@ impl Subset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TallyFault {
     /// The sheet is not a sorted set of at least three verifiers, or belongs to another intent.
-    #[error("the seal sheet is not a sorted set of at least three seals for this intent")]
+    #[error("the seal list is not a sorted set of at least three seals for this intent")]
     BadSheet,
     /// The voter's enrolled key did not sign a vote, or the vote belongs to another organism.
     #[error("a vote is not signed with its voter's enrolled key")]
     Unauthorized,
     /// A vote belongs to another intent, is not on the sheet, or appears twice.
-    #[error("a vote is not on the seal sheet, belongs to another intent, or appears twice")]
+    #[error("a vote is not on the seal list, belongs to another intent, or appears twice")]
     NotOfTheSheet,
     /// A vote names a roster or quorum key that is not in force.
     #[error("a vote names another roster or quorum key")]

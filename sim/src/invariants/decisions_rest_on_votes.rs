@@ -1,5 +1,5 @@
 //! `decisions_rest_on_votes`: a decision of the quorum has three approvals of verifiers in three failure
-//! domains. All are on one seal sheet, the list of sealed votes, and the leaf of the decision shows every
+//! domains. All are on one seal list, the list of sealed votes, and the leaf of the decision shows every
 //! vote that counts. A frozen intent says who must decide it: the quorum, people or a policy. That party
 //! decides, and the leaf's label names it.
 //!
@@ -18,7 +18,7 @@ const APPROVALS_MIN: usize = 3;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "decisions_rest_on_votes",
-    statement: "three verifiers in three domains approve on one seal sheet, the leaf shows every vote, and the right party decides",
+    statement: "three verifiers in three domains approve on one seal list, the leaf shows every vote, and the right party decides",
     reason: "no single verifier or node may decide, or hide a dissent",
     check,
 };
@@ -65,7 +65,7 @@ fn check_quorum(journal: &Journal, decision: &DecisionSeen) -> Result<(), String
     }
     let leaf_votes: BTreeSet<_> = decision.votes.iter().map(|it| it.digest).collect();
     if !leaf_votes.is_subset(&decision.sheet) {
-        return Err("a vote counts that is not on the seal sheet".into());
+        return Err("a vote counts that is not on the seal list".into());
     }
     if leaf_votes != decision.counted {
         return Err("the votes in the leaf differ from those that the quorum has signed".into());

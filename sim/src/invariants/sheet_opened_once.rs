@@ -1,4 +1,4 @@
-//! `sheet_opened_once`: a verifier opens its sealed vote under only one seal sheet, for ever.
+//! `sheet_opened_once`: a verifier opens its sealed vote under only one seal list, for ever.
 //!
 //! A verifier first shows only a hash of its vote, the seal. The coordinator collects the seals on one sheet.
 //! Then the verifiers open their votes, so the coordinator cannot choose among votes that it has seen.
@@ -12,7 +12,7 @@ use crate::history::History;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "sheet_opened_once",
-    statement: "a verifier opens its vote on an intent under one seal sheet, and never forgets that",
+    statement: "a verifier opens its vote on an intent under one seal list, and never forgets that",
     reason: "otherwise a coordinator could see votes and choose others",
     check,
 };

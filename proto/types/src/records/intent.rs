@@ -196,7 +196,7 @@ pub struct SovereignActionIntentV1 {
     #[n(53)]
     pub declined_optional: Option<Box<EarlierDeclineV1>>,
     /// The named checks whose tests the landing weakens, each with its runner's statement. From feature level 11 on,
-    /// each entry is one of the [notes](SovereignActionIntentV1::notes). Not encoded if empty.
+    /// each entry is one of the intent's notes. Not encoded if empty.
     #[n(54)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub weakened_checks: Vec<(Name, OldTestsV1)>,

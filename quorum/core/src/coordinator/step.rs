@@ -145,7 +145,7 @@ pub enum AnswerFault {
     #[error("the verifier has sealed another vote before")]
     Equivocation,
     /// The opened vote differs from the sealed one, or is not on the sheet.
-    #[error("the opened vote does not match the seal on the sheet")]
+    #[error("the opened vote does not match the seal on the seal list")]
     NotTheSeal,
     /// The opened vote does not count. Its seal stays unopened.
     #[error("the opened vote does not count: {0}")]

@@ -70,10 +70,10 @@ pub enum Refused {
     #[error("this verifier has not voted on the intent")]
     UnknownIntent,
     /// The sheet is invalid, or lacks this verifier's seal.
-    #[error("the seal sheet is invalid or lacks this verifier's seal")]
+    #[error("the seal list is invalid or lacks this verifier's seal")]
     BadSheet,
     /// The verifier has opened this other sheet before.
-    #[error("this verifier has opened another sheet for this intent")]
+    #[error("this verifier has opened another seal list for this intent")]
     AlreadyOpened(Box<SealSheetV1>),
     /// The nonce was used for another package, or belonged to an earlier boot.
     #[error("the nonce was used or lost")]
