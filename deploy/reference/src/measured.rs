@@ -7,11 +7,11 @@ use crate::markdown::table;
 
 pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
 const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
-/// The measures that the README shows.
-const HEADLINES: [&str; 3] = [
-    "landing with a ready receipt, p50",
-    "appends per second, 64 clients",
-    "RED signed to latched at a node, saturated, p50",
+/// The measures that the README shows, each with its name there.
+const HEADLINES: [(&str, &str); 3] = [
+    ("landing with a ready receipt, p50", "a landing whose tests have already run"),
+    ("RED signed to latched at a node, saturated, p50", "a stop on a fully loaded server, until it is recorded"),
+    ("appends per second, 64 clients", "writes to redlatch's log, from 64 clients"),
 ];
 
 /// The table of all measures.
@@ -19,11 +19,16 @@ pub(crate) fn all(record: &str) -> Result<String> {
     Ok(table(HEAD, &rows(record)?))
 }
 
-/// The table of the README.
+/// The table of the README. Ratios and targets belong to the benchmark.
 pub(crate) fn headlines(record: &str) -> Result<String> {
     let rows = rows(record)?;
-    let find = |name| rows.iter().find(|it| it[0] == name).cloned().ok_or(format!("the record lacks {name}"));
-    Ok(table(HEAD, &HEADLINES.into_iter().map(find).collect::<std::result::Result<Vec<_>, _>>()?))
+    let mut shown = Vec::new();
+    for (measure, name) in HEADLINES {
+        let row = rows.iter().find(|it| it[0] == measure);
+        let [_, measured, baseline, ..] = row.ok_or(format!("the record lacks {measure}"))?;
+        shown.push([name.to_owned(), measured.clone(), baseline.clone()]);
+    }
+    Ok(table(["you wait for", "redlatch", "compared with"], &shown))
 }
 
 /// The sentence that names the day, the commit and the machine.

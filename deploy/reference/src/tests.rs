@@ -140,6 +140,12 @@ fn only_the_median_of_three_runs_meets_a_target() {
 }
 
 #[test]
+fn the_readme_shows_baselines_and_no_target() {
+    let table = measured::headlines(include_str!("../../../docs/measured/beside-etcd.json")).unwrap();
+    assert!(table.contains("(git push)") && !table.contains(['≤', '≥']), "{table}");
+}
+
+#[test]
 fn rejects_a_record_with_errors_or_without_a_measure_of_the_readme() {
     assert!(measured::all(&RECORD.replace("{}", r#"{"limit": "3"}"#)).is_err());
     assert!(measured::all("null").is_err());
