@@ -302,7 +302,7 @@ fn a_person_resets_and_stops_on_a_phone(organism: &Organism, console: &Console, 
     let reset = propose_reset(&page, console, "operator");
     fits();
     page.click("#approve");
-    page.wait_for_text("#outcome", "approved: 1 of 2 persons");
+    page.wait_for_text("#outcome", "approved: it has 1 of 2 approvals");
     organism.approve("deputy", &reset).assert_exit(0, &[]);
     page.wait_for_text("#state", "in force");
 
@@ -357,7 +357,7 @@ fn a_person_reads_a_commit_and_lands_it(organism: &Organism, page: &Page<'_>, co
         assert_ne!(page.evaluate("document.title"), "forged");
         let device = connect(page, phone);
         page.click("#approve");
-        page.wait_for_text("#outcome", "approved: 1 of 1 persons");
+        page.wait_for_text("#outcome", "approved: it has all the approvals");
         page.wait_for_text("#state", "done");
         page.remove_authenticator(&device);
         let landed = landing.join().expect("the task must end");

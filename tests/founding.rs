@@ -263,7 +263,7 @@ impl Story {
         page.open(&format!("{CONSOLE}/intents/{intent}"));
         page.wait_for_text("body", text);
         page.click("#approve");
-        page.wait_for_text("#outcome", "approved: 1 of 1 persons");
+        page.wait_for_text("#outcome", "approved: it has all the approvals");
         self.approved.borrow_mut().push(intent.to_owned());
     }
 

@@ -27,7 +27,7 @@ fn an_owned_path_goes_to_its_owners_although_the_agent_has_a_grant() {
     propose(&clone, "owners").assert_exit(USAGE, &["@shop/money (line 1)", "line 3 is skipped"]);
     propose(&clone, "owners --map @shop/money=deputy").assert_exit(0, &["*.pay matches no file"]);
     let amendment = awaiting(&clone, &["approver", "deputy"]);
-    organism.approve("approver", &amendment).assert_exit(0, &["owners of: *.pay in demo: 1 of deputy"]);
+    organism.approve("approver", &amendment).assert_exit(0, &["+ owners of: *.pay in demo: 1 of deputy"]);
     assert_eq!(clone.json("agent", "governance")["owners"][0]["persons"], json!(["deputy"]));
 
     // The git gate's service does not run yet, so this landing bypasses the queue.

@@ -33,7 +33,7 @@ impl Team {
         forge.stored().say(UNMAPPED_APP, "/land");
         self.wait_for_comment("--account 21=SUBJECT");
         forge.stored().say_in_review(FIRST_APP, "/land");
-        self.wait_for_comment("A review asks for no landing");
+        self.wait_for_comment("does not count in a review");
         forge.stored().review(UNMAPPED_APP, false);
         forge.stored().label(FIRST_APP, "land");
         self.wait_for_comment("app21[bot] has requested changes");

@@ -91,7 +91,7 @@ enum Command {
         #[arg(long, value_name = "N")]
         limit: Option<u32>,
     },
-    /// List what a change reaches: dependants, tests, documents, and files that may change along.
+    /// List what a change reaches: dependants, tests, documents, and related files that may need a change.
     Impact {
         /// A path, a symbol, PATH:SYMBOL, a commit, or OLD..NEW. NEW may be WORKTREE.
         #[arg(default_value = "HEAD~..HEAD")]

@@ -79,7 +79,11 @@ async function rules() {
   );
   await follow(`[data-waiting="${intent}"] a`);
   await sees("#rules", "command", "unittest --failfast", "1800", "600", "tox.ini");
+  await sees("#terms", "all other rules stay", "unittest --failfast");
+  assert.doesNotMatch(await page.innerText("#terms"), /modes allowed/);
   await inspect("rules");
+  await use("#terms summary");
+  await sees("#terms", "modes allowed");
   await approve(shownIntent());
   await sees("#decision", "in force");
 }
@@ -135,6 +139,7 @@ async function mission() {
 
 /** Comments on a removed and on an added line, and sends the request back. */
 async function sendBack() {
+  await sees("#controls", "needs no passkey", "Both end the request.");
   await use("#send-back");
   await sees("#problem", "Write why");
   await reach("[aria-label*='test_retry.py:4:']");
@@ -183,7 +188,7 @@ async function queue() {
   await sees("#approval a", review.slice(0, 8));
 
   await openWaiting("Explain the last try");
-  await sees(".review", "on later heads", "no review of the code", "No check, verifier or person has objected.");
+  await sees(".review", "on later heads", "not a code review", "No check, verifier or person has objected.");
   const first = shownIntent();
   await approve(first);
   await page.goto(origin);
@@ -255,10 +260,10 @@ async function decisions(): Promise<string> {
   assert.match(await declined, /Repair the code/);
 
   await openWaiting("five times");
-  await sees(".review", "v1 approves v2 approves v3 approves v4 approves unsigned advice", "passed test");
+  await sees(".review", "v1 approves v2 approves v3 approves v4 approves advice, as a node reports it", "passed test");
   await sees(".lines .added b", "5");
   await sees(".lines .added .keyword", "def");
-  await sees("#impact", "1 test", "unsigned advice");
+  await sees("#impact", "1 test", "(an estimate)");
   await inspect("landing");
   const bar = (await page.locator("#decision").boundingBox())!;
   for (const [part, limit] of Object.entries({
@@ -372,7 +377,7 @@ async function blocks() {
   await page.goto(`${origin}/blocks`);
   await sees("#live", "demo: manual", "0 of 1");
   await page.reload();
-  await sees(".brain", "Unsigned advice", "guide", "empty path", "unowned");
+  await sees(".brain", "An estimate", "guide", "empty path", "unowned");
   await inspect("blocks");
 }
 

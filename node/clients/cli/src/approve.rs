@@ -14,7 +14,7 @@ use redlatch_client::lookup::ShortId;
 use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
-use redlatch_types::records::{OwnerChallengeV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{OwnerChallengeV1, Text};
 use redlatch_types::{EventId, IntentDigest, SubjectId};
 
 use crate::advice;
@@ -79,14 +79,14 @@ pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
     let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
     let request = approve::Approve { intent, wait: Duration::from_secs(arguments.wait), event_id: arguments.event_id };
     show_call(&client, intent).await?;
-    let approved = client.approve(&request, confirm("approve", arguments.yes));
+    let approved = client.approve(&request, confirm("approve", arguments.yes, common.verbose));
     common.print(&approved.await?, approved_text)
 }
 
 pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
     let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
     let request = decline::Decline { intent, reason: arguments.reason, event_id: arguments.event_id };
-    let declined = client.decline(&request, confirm("decline", arguments.yes));
+    let declined = client.decline(&request, confirm("decline", arguments.yes, common.verbose));
     common.print(&declined.await?, declined_text)
 }
 
@@ -143,9 +143,13 @@ pub(crate) fn client_of_person(yes: bool, common: &Common) -> Result<Client, Fai
 }
 
 /// Shows the question and the advice, and asks the person to type `word`.
-fn confirm(word: &'static str, yes: bool) -> impl approve::Confirm {
+fn confirm(word: &'static str, yes: bool, verbose: bool) -> impl approve::Confirm {
     move |question: &Question, advice: &[Advice]| {
-        note(&challenge_text(&question.challenge, &question.intent));
+        let short_summary = question.short_summary.as_deref().filter(|_| !verbose);
+        note(&challenge_text(question, short_summary));
+        if short_summary.is_some() {
+            note("you sign the whole constitution with these changes; --verbose shows it");
+        }
         if !advice.is_empty() {
             note(advice::text(advice, std::io::stderr()).trim_end());
         }
@@ -154,11 +158,12 @@ fn confirm(word: &'static str, yes: bool) -> impl approve::Confirm {
 }
 
 /// The text that the person reads before they decide.
-fn challenge_text(challenge: &OwnerChallengeV1, intent: &SovereignActionIntentV1) -> String {
+fn challenge_text(question: &Question, short_summary: Option<&str>) -> String {
+    let challenge = &question.challenge;
     let summary = String::from_utf8_lossy(&challenge.canonical_summary.0);
     let until = output::time(challenge.expires_at);
     let approver = format!("{}, valid until {until}", challenge.approver_subject_id);
-    screen::approval(&summary, intent, &approver)
+    screen::approval(short_summary.unwrap_or(&summary), &question.intent, &approver)
 }
 
 /// Asks the person to type `approve` or `decline`.

@@ -124,7 +124,8 @@ fn row(intent: &LiveIntent) -> Vec<String> {
     let change = format!("{}: {}", intent.action, intent.change);
     vec![
         intent.intent.clone(),
-        intent.stage.clone(),
+        // The journal's word `frozen` would read as a stop.
+        if intent.stage == "frozen" { "undecided".to_owned() } else { intent.stage.clone() },
         intent.decided_by.clone(),
         approvals,
         intent.expires_at.clone(),
@@ -162,7 +163,7 @@ mod tests {
         let intents = vec![intent("frozen")];
         let shown = list_text(&LiveIntents { intents, is_cut: true });
         assert!(shown.contains("may be missing"), "{shown}");
-        let words = ["1 of 2", "deputy", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
+        let words = ["undecided", "1 of 2", "deputy", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
         for stage in ["committed", "void"] {
             assert_eq!(row(&intent(stage))[3], "", "{stage}");

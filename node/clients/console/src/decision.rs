@@ -162,7 +162,8 @@ fn outcome(answer: &Answer, recorded: Recorded, has_request: bool) -> Value {
     let Recorded { persons, required, ended } = recorded;
     let is_decided = ended || persons >= required;
     let text = match answer {
-        Answer::Approve => format!("approved: {persons} of {required} persons"),
+        Answer::Approve if persons >= required => "approved: it has all the approvals that it needs".to_owned(),
+        Answer::Approve => format!("approved: it has {persons} of {required} approvals"),
         Answer::Decline(_) if has_request && ended => "declined: the request goes back to its agent".to_owned(),
         Answer::Decline(_) => format!("declined: {}", decline::what_follows(ended)),
     };
@@ -224,7 +225,7 @@ mod tests {
     fn says_how_many_persons_have_approved() {
         let recorded = |persons, ended| Recorded { persons, required: 2, ended };
         let first = outcome(&Answer::Approve, recorded(1, false), false);
-        assert_eq!(first["outcome"], "approved: 1 of 2 persons");
+        assert_eq!(first["outcome"], "approved: it has 1 of 2 approvals");
         assert_eq!(first["ended"], false);
         assert_eq!(outcome(&Answer::Approve, recorded(2, false), false)["ended"], true);
         let declined = Answer::Decline(Text::default());

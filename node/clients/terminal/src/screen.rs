@@ -9,7 +9,7 @@
 //!   end of the text by operator
 //! ```
 //!
-//! It has every fact of the summary that is signed, in another order. No value can begin a line of its own: a long one
+//! It has every fact of the summary that it gets, in another order. No value can begin a line of its own: a long one
 //! continues on lines that begin with `>`.
 
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -36,7 +36,7 @@ const FRAME: &str = "  | ";
 /// A name and its value.
 type Fact<'a> = (&'a str, &'a str);
 
-/// The screen for the approval of an intent. `summary` is the text that the approval signs.
+/// The screen for the approval of an intent. `summary` is the signed text, or an amendment's short form of it.
 pub fn approval(summary: &str, intent: &SovereignActionIntentV1, approver: &str) -> String {
     let executor = intent.executor_subject_id_optional.as_ref();
     let executor = executor.map_or("the executor", |it| it.as_str());
@@ -139,7 +139,7 @@ fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
 /// What an approved action does.
 pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
     if !payload.class().is_external() {
-        "the change takes effect, and everything permitted before it is void".to_owned()
+        "the change takes effect, and cancels earlier permissions that are unused".to_owned()
     } else if payload.land().is_some() {
         format!("{executor} may move the branch once")
     } else if payload.call().is_some() {
@@ -170,7 +170,8 @@ pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
     let mut texts = Vec::new();
     for line in summary.lines() {
         let (name, value) = line.split_once(": ").unwrap_or((line, ""));
-        if FREE_TEXTS.contains(&name) {
+        // The changes of an amendment begin with a sign.
+        if FREE_TEXTS.contains(&name.trim_start_matches(['+', '-', ' '])) {
             texts.push((name, value));
         } else if name == "what" {
             let (change, cause) = split_cause(value);
@@ -283,6 +284,13 @@ mod tests {
                 assert!(text.lines().all(|it| width(it) <= 60), "{text}");
             }
         }
+    }
+
+    #[test]
+    fn a_changed_free_text_stays_a_free_text() {
+        let (_, facts, texts) = sorted("- objective: a\n+ objective: b\n+ check: c\n");
+        assert_eq!(facts, [("+ check", "c")]);
+        assert_eq!(texts, [("- objective", "a"), ("+ objective", "b")]);
     }
 
     #[test]

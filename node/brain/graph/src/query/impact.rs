@@ -106,7 +106,7 @@ impl View<'_> {
         let is_cut = !related.hubs.is_empty() || related.name_matches().next().is_some();
         answer.verdict = Verdict::Verify;
         answer.reason = format!(
-            "references lead to {}, and {} more may change along{}",
+            "references lead to {}, and {} more may need a change{}",
             counted(related.reached.len(), "file"),
             related.ranked.len() - related.reached.len(),
             if is_cut { "; some uses were not followed" } else { "" }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_client::answer::{Decision, IntentLeaf, IntentReport, Vote};
+use redlatch_client::answer::{Decision, EventView, IntentLeaf, IntentReport, Vote};
 use redlatch_client::describe;
 use redlatch_terminal::{output, screen};
 
@@ -149,7 +149,8 @@ fn step(leaf: &IntentLeaf) -> Vec<String> {
     let mut times = fields.filter(|(name, _)| ["frozen_at", "committed_at"].contains(&&**name));
     vec![
         format!("{:>8}", leaf.leaf.position.0),
-        describe::word(event),
+        // The journal's word `frozen` would read as a stop.
+        if matches!(event, EventView::Frozen { .. }) { "proposed".to_owned() } else { describe::word(event) },
         if leaf.proven { "yes" } else { "not yet" }.to_owned(),
         times.next().map_or(String::new(), |(_, time)| time),
     ]

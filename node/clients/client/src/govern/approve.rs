@@ -10,6 +10,7 @@
 //! The calls do not trust the nodes. [`person`] verifies intent and challenge with the trust policy, and renders
 //! the text itself. The authenticator signs exactly that text. The caller shows it to the person.
 
+pub mod amendment;
 pub mod decline;
 pub mod person;
 pub(crate) mod reason;

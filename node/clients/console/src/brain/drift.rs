@@ -107,7 +107,7 @@ fn show(answer: &Answer) -> Markup {
         ]
     });
     html! {
-        p.quiet { "Unsigned advice on commit " (short_id(&answer.commit)) "." }
+        p.quiet { "An estimate for commit " (short_id(&answer.commit)) "." }
         @match drift {
             None => { p { "The drift is not known." } }
             Some(drift) if drift.is_empty() => { p { "The brain has found no drift." } }
@@ -134,7 +134,7 @@ mod tests {
         }];
         let mut answer = Answer { xray: Some(Xray { drift, suggestions: Vec::new() }), ..Answer::default() };
         let page = show(&answer).0;
-        for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "Unsigned advice"] {
+        for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "An estimate"] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
         let (kind, text) = (LimitKind::Lag, "no blocks".to_owned());

@@ -27,7 +27,7 @@ const KINDS: [(HitKind, &str); 4] = [
     (HitKind::Test, "test"),
     (HitKind::Dependant, "dependant"),
     (HitKind::Document, "document"),
-    (HitKind::CoChange, "may change along"),
+    (HitKind::CoChange, "may need a change"),
 ];
 
 pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
@@ -99,7 +99,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
             summary {
                 (headline(answer))
                 @if !blocks.is_empty() { " · in " (counted(blocks.len(), "block")) ": " strong { (list(blocks.iter().map(|(block, _)| &block.name))) } }
-                " " span.quiet { "unsigned advice" } " " span.link { "reasons" }
+                " " span.quiet { "(an estimate)" } " " span.link { "reasons" }
             }
             @if !rows.is_empty() { (table(["Name", "Kind", "Reason"], rows)) }
             (limits(answer))
@@ -112,7 +112,9 @@ fn headline(answer: &Answer) -> Markup {
     let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
     let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
         0 => None,
-        count if *kind == HitKind::CoChange => Some(format!("{} that may change along", counted(count, "file"))),
+        count if *kind == HitKind::CoChange => {
+            Some(format!("{} that may need a change", counted(count, "related file")))
+        }
         count => Some(counted(count, word)),
     });
     let counts = Vec::from_iter(counts).join(", ");
@@ -171,13 +173,13 @@ mod tests {
         ];
         let page = shown("verify", &hits);
         for part in [
-            "1 test, 1 dependant, 1 document, 1 file that may change along, and more",
+            "1 test, 1 dependant, 1 document, 1 related file that may need a change, and more",
             "in 1 block: <strong>pay<",
             "the change reaches <code>pay/&lt;b&gt;",
             "dependant, 2 hops",
             "uses &lt;i&gt;",
             "more &lt;s&gt;",
-            "unsigned advice",
+            "(an estimate)",
         ] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }

@@ -126,7 +126,8 @@ fn intent(
             div {
                 "by " strong { (plain(&intent.proposer)) }
                 span.about {
-                    @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" } @else { (plain(&intent.stage)) }
+                    @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" }
+                    @else if intent.stage == "frozen" { "being decided" } @else { (plain(&intent.stage)) }
                     @if waits_for_people(intent) && !awaited(intent).is_empty() { " · waits for " (list(awaited(intent))) }
                     @else if lacks_approvals && intent.awaited.is_some() { " · no person can approve it now" }
                     (raised_risk(&intent.risk))
@@ -181,6 +182,13 @@ mod tests {
         }
         let stuck = v1::LiveIntent { awaited: Some(v1::Awaited::default()), ..waiting() };
         assert!(shown(&LiveView { intents: vec![stuck], ..running() }).await.contains("no person can approve"));
+    }
+
+    #[tokio::test]
+    async fn an_undecided_intent_does_not_read_as_stopped() {
+        let voted = v1::LiveIntent { variant: "AGENT_QUORUM".to_owned(), ..waiting() };
+        let page = shown(&LiveView { intents: vec![voted], ..running() }).await;
+        assert!(page.contains("being decided"), "{page}");
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ use axum::response::Response;
 use http::Uri;
 use maud::{Markup, html};
 use redlatch_client::Failure;
+use redlatch_client::approve::amendment::short_summary;
 use redlatch_journal::summary::summary;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
@@ -99,6 +100,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         evidence::add_to(&mut content, measured);
     }
     let text = summary(intent, &digest);
+    let short_text = short_summary(intent, &in_force.constitution);
     let has_concerns = !content.concerns.is_empty();
     let next = standing.live_address(has_concerns);
     let controls = if standing.is_open() { controls(intent) } else { Markup::default() };
@@ -124,7 +126,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         }
         (bar::bar(&text, standing.prospect(), controls))
         (content.body)
-        div.columns { (signed_terms(intent, &text)) (standing.steps()) }
+        div.columns { (signed_terms(intent, &text, short_text.as_deref())) (standing.steps()) }
     };
     let title = format!("{} on {}", spaced(intent.action), intent.payload.resource());
     Ok(page(context, &title, &next, body))
@@ -137,6 +139,12 @@ fn controls(intent: &SovereignActionIntentV1) -> Markup {
             None => (bar::reason("decline-reason", "Why decline?")),
         }
         (bar::no("decline", "Decline")) (bar::yes("approve", "Approve"))
+        @if intent.request_optional.is_some() {
+            p.about #answers {
+                strong { "Send back" } " also delivers your line comments, and needs no passkey. "
+                strong { "Decline" } " signs your reason with your passkey. Both end the request."
+            }
+        }
     }
 }
 
@@ -166,14 +174,20 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
     }
 }
 
-/// Every line of the signed text, exactly.
-fn signed_terms(intent: &SovereignActionIntentV1, text: &str) -> Markup {
-    let (first, rest, texts) = screen::sorted(text);
+/// Every line of the signed text, exactly. If there is a short text, the whole text is in a fold below it.
+fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option<&str>) -> Markup {
+    let lines = |text: &str| {
+        let (first, rest, texts) = screen::sorted(text);
+        html! {
+            dl { @for (name, value) in first.iter().chain(&rest) { (fact(name, value)) } }
+            @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }
+        }
+    };
     html! {
         section #terms {
             h2 { "What an approval signs" }
-            dl { @for (name, value) in first.iter().chain(&rest) { (fact(name, value)) } }
-            @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }
+            (lines(short_text.unwrap_or(text)))
+            @if short_text.is_some() { details { summary { "The whole text, with the unchanged rules" } (lines(text)) } }
         }
     }
 }
@@ -186,13 +200,13 @@ fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
             "None. A stop only prevents the start, or interrupts the program if the definition says so."
         }
         _ if intent.promoted_manifest().is_some() => {
-            "By hand, as the rollback plan below says. A stop with rollback freezes the channel."
+            "By hand, as the rollback plan below says. A stop with rollback blocks the channel."
         }
         RollbackPlan::MoveRefBack => {
-            "A stop with rollback moves the branch back. If it has moved since, the branch is frozen, and persons decide."
+            "A stop with rollback moves the branch back. If it has moved since, the branch stays stopped until persons decide."
         }
         RollbackPlan::Revert => {
-            "A stop with rollback adds a commit with the old files. If they have changed since, the branch is frozen, and persons decide."
+            "A stop with rollback adds a commit with the old files. If they have changed since, the branch stays stopped until persons decide."
         }
         RollbackPlan::FreezeRef => "Only by hand. A stop with rollback closes the resource.",
     }
@@ -213,7 +227,7 @@ mod tests {
                 continue;
             };
             let text = summary(&intent, &digest);
-            let shown = signed_terms(&intent, &text).0;
+            let shown = signed_terms(&intent, &text, None).0;
             for (name, value) in text.replace("; cause: ", "\ncause: ").lines().filter_map(|it| it.split_once(": ")) {
                 assert!(shown.contains(&fact(name, value).0), "no {name} in {shown}");
                 terms += 1;

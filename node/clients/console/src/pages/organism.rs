@@ -61,7 +61,7 @@ fn gardens(all: &[RepositoryGarden]) -> Markup {
             None => badge(Tone::Doubt, "not known"),
         });
         let note = html! {
-            @if it.problem.is_empty() { "unsigned advice on commit " (short_id(&it.commit)) }
+            @if it.problem.is_empty() { "an estimate for commit " (short_id(&it.commit)) }
             @else { (quoted(&it.problem)) }
         };
         [html! { strong { (plain(&it.repository)) } }, notes, citations, drift, note]

@@ -129,7 +129,7 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
     hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
     let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());
     let measures = stop.verbs.iter().map(|it| match it {
-        NegativeVerb::Freeze => "freezes its scope",
+        NegativeVerb::Freeze => "blocks all that it covers",
         NegativeVerb::FenceEpoch => "voids all unused permissions",
         NegativeVerb::Revoke => "revokes the grants",
         NegativeVerb::AbortPrepare => "aborts what is prepared",
@@ -203,7 +203,7 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
         @if !rules.grounds.is_empty() {
             form.card data-propose="/stops/reset" {
                 h2 { "Reset" }
-                p { "A reset reopens the scope. Its grants return at tier A0, and you can then propose their earlier tiers here." }
+                p { "A reset ends the stop. The grants that it covers drop to tier A0, where agents cannot act alone. You can then propose their earlier tiers here." }
                 @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&scopes(&it.scopes))) })) }
                 label { "What went wrong, and how was it repaired?" input #cause type="text" required maxlength="500" autocomplete="off"; }
                 (submit(context, view, rules, ActionClass::ResetFrozen, "Propose the reset"))

@@ -25,7 +25,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
 
-use super::reason;
+use super::{amendment, reason};
 use crate::client::request::Request;
 use crate::client::{Client, Signer, Stamp, random};
 use crate::failure::{Failure, refused};
@@ -51,6 +51,8 @@ pub struct Question {
     pub intent: SovereignActionIntentV1,
     /// The text that the person signs, with its nonce.
     pub challenge: OwnerChallengeV1,
+    /// For an amendment, the text with only its changes: see [`amendment::short_summary`].
+    pub short_summary: Option<String>,
     scope: Scope,
 }
 
@@ -175,7 +177,8 @@ impl<'a> Person<'a> {
             .hint("the tool and the nodes must have the same version; if they do, report this to an auditor"));
         }
         let scope = *self.client.signed_status().await?.scope();
-        Ok(Question { digest, intent, challenge, scope })
+        let short_summary = amendment::short_summary(&intent, &self.in_force.constitution);
+        Ok(Question { digest, intent, challenge, short_summary, scope })
     }
 
     /// Sends the signed answer to the leader.

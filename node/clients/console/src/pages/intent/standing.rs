@@ -26,7 +26,7 @@ const APPROVE: &str = "APPROVE";
 /// The evaluators that do not judge what code does, and what each examines.
 const RULE_EVALUATORS: [(&str, &str); 5] = [
     ("git", "paths, sizes and history"),
-    ("evidence", "signed receipts"),
+    ("evidence", "the signed results of checks"),
     ("impact", "which files the change reaches"),
     ("cedar", "the operator's policies"),
     ("request", "that the commit is the requested change"),
@@ -202,12 +202,12 @@ impl<'a> Standing<'a> {
             @for (verifiers, findings) in grouped(rejecting, |finding| finding.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
             @if let Some((by, reason)) = action.and_then(|it| it.mark.as_ref()) { li { strong { "Marked as wrong by " (plain(by)) } ": " (quoted(reason)) } }
             @if !silent.is_empty() { li { "No advice yet from " (list(silent.iter().map(|it| it.verifier))) "." } }
-            @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel withholds its GREEN: " (quoted(&sentinel.reason)) } }
+            @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel, which watches for reasons to stop, objects: " (quoted(&sentinel.reason)) } }
             @for person in self.live.iter().flat_map(|it| &it.decliners) {
                 @let decline = action.and_then(|it| it.declines.iter().rfind(|(by, _)| by.as_str() == person));
                 li { strong { "Declined by " (plain(person)) } @if let Some((_, reason)) = decline { ": " (quoted(reason)) } }
             }
-            @if self.waits_for_persons() && self.live.is_none() { li { "No node has told how other persons have answered." } }
+            @if self.waits_for_persons() && self.live.is_none() { li { "The console could not find out how other persons have answered." } }
             @if self.is_undecided() && self.report.decision.refusal.is_some() { li { (quoted(&self.report.summary)) } }
             @for end in &self.report.earlier { li { "Earlier: " (quoted(end)) } }
         }
@@ -218,7 +218,7 @@ impl<'a> Standing<'a> {
         let opinions = self.opinions();
         let decision = &self.report.decision;
         let proof = match (decision.votes.is_empty(), decision.proven) {
-            (true, _) => "unsigned advice".to_owned(),
+            (true, _) => "advice, as a node reports it".to_owned(),
             (false, true) => format!("votes; the decision is signed by {}", list(&decision.signers)),
             (false, false) => "votes, as a node reports them".to_owned(),
         };
@@ -289,7 +289,7 @@ impl<'a> Standing<'a> {
                 @if self.waits_for_persons() {
                     p {
                         strong { "If approved: " }
-                        @if is_reset { "the stop ends, and the grants in its scope are at tier A0" }
+                        @if is_reset { "the stop ends, but the agents that it covers cannot act alone until their grants are restored" }
                         @else if intent.is_review() { "the queue lands this change once, on this head or a later one" }
                         @else { (plain(consequence)) } "."
                     }
@@ -302,7 +302,6 @@ impl<'a> Standing<'a> {
                         (time_left(intent.expires_at))
                         @if self.is_outside_scopes() { " · This is outside your scopes, so other persons decide it." }
                         @else if !self.is_open() { " · You have proposed this, so another person must approve it." }
-                        @else if intent.request_optional.is_some() { " · One decline ends the request." }
                     }
                 } @else if let Some(it) = self.spent_by {
                     p { (actions::state(&report.state)) " The " a href={ "/intents/" (it) } { "landing " (short_id(it)) } " has used this approval." }
@@ -328,7 +327,7 @@ impl<'a> Standing<'a> {
                 h2 { "In the journal" }
                 dl {
                     @for it in &self.report.leaves {
-                        (row(&spaced(describe::word(&it.leaf.event_view)), html! {
+                        (row(&step_name(&it.leaf.event_view), html! {
                             @if it.proven { (actions::receipt(self.context, it.leaf.position.0)) } @else { "not proven yet" }
                             @match &it.leaf.event_view {
                                 EventView::Frozen { frozen_at: at, .. } | EventView::Committed { committed_at: at, .. } => { " · " (sentence(at)) }
@@ -339,10 +338,15 @@ impl<'a> Standing<'a> {
                         }))
                     }
                 }
-                @if !decision.proven { p.quiet { "A node reports advice and answers. Nothing proves them before a decision." } }
+                @if !decision.proven { p.quiet { "Until the decision, the advice and the answers are only a node's word." } }
             }
         }
     }
+}
+
+/// The name of a step. The journal's word `frozen` would read as a stop.
+fn step_name(event: &EventView) -> String {
+    if matches!(event, EventView::Frozen { .. }) { "proposed".to_owned() } else { spaced(describe::word(event)) }
 }
 
 /// What the verifiers have examined. Most evaluators only apply rules, so an approval is no review of the code.
@@ -356,10 +360,12 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
     }
     let rule = |name: &str| RULE_EVALUATORS.iter().find(|(known, _)| *known == name).map(|(_, subject)| *subject);
     let is_complete = opinions.iter().all(|it| it.verdict.is_missing() || !it.findings.is_empty());
+    let is_rejected = opinions.iter().any(|it| matches!(it.verdict, Verdict::Rejects));
+    let heading = if is_rejected { "Despite the rejection, these parts passed: " } else { "They examined: " };
     html! {
         span.about {
             @for (index, (name, verifiers)) in evaluators.iter().enumerate() {
-                @if index == 0 { "Examined and approved: " } @else { "; " }
+                @if index == 0 { (heading) } @else { "; " }
                 @if let Some(subject) = rule(name) { (subject) }
                 @else if *name == "model" { "the change, by a language model" }
                 @else { "what the evaluator " code { (plain(name)) } " checks" }
@@ -367,7 +373,7 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
                 @if index + 1 == evaluators.len() { ". " }
             }
             @if !is_complete { "The node does not know what each verifier has examined." }
-            @else if !evaluators.is_empty() && evaluators.keys().all(|it| rule(it).is_some()) { "This is no review of the code." }
+            @else if !evaluators.is_empty() && evaluators.keys().all(|it| rule(it).is_some()) { "This is not a code review." }
         }
     }
 }
@@ -409,13 +415,16 @@ mod tests {
             let opinion = |verifier, findings| Opinion { verifier, verdict: Verdict::Approves, findings };
             examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).0
         };
-        assert!(shown(&["git"]).contains("approved: paths, sizes and history. This is no review of the code."));
+        assert!(shown(&["git"]).contains("They examined: paths, sizes and history. This is not a code review."));
         for (second, part) in
             [(&["git", "model"][..], "language model (v2)"), (&["http"], "http"), (&[], "does not know")]
         {
             let text = shown(second);
-            assert!(text.contains(part) && !text.contains("no review"), "{text}");
+            assert!(text.contains(part) && !text.contains("code review"), "{text}");
         }
+        let findings = [Finding { evaluator: "git".into(), verdict: APPROVE.into(), sentences: Vec::new() }];
+        let text = examined(&[Opinion { verifier: "v1", verdict: Verdict::Rejects, findings: &findings }]).0;
+        assert!(text.contains("Despite the rejection, these parts passed: paths"), "{text}");
     }
 
     fn undecided(context: &ConsoleContext) -> Standing<'_> {
@@ -485,7 +494,7 @@ mod tests {
         for part in ["Rejected by v2", r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>", "No advice yet from v3."] {
             assert!(shown.contains(part) && !shown.contains("<details"), "no {part:?} in {shown}");
         }
-        assert!(standing.verifiers().0.contains("unsigned advice"));
+        assert!(standing.verifiers().0.contains("advice, as a node reports it"));
         standing.report.advice.truncate(1);
         standing.seats.truncate(1);
         assert!(standing.objections(false).0.contains("has objected"));

@@ -25,7 +25,7 @@ pub(super) const INVITATIONS: [&str; 3] = [
     "Comment /land to land it.",
     "Land it with redlatch land --pr. The comment /land needs feature level 10, and redlatch propose forge.",
 ];
-const STOPPED: &str = "Not landed: a stop came first. Ask again after its reset.";
+const STOPPED: &str = "Not landed: a stop came first. Ask again after persons have ended the stop.";
 const CHECK_FAILED: &str = "A check has failed. Push a repair, and ask again.";
 const NOT_LANDED: &str = "Not landed. Remove the cause, and ask again.";
 
@@ -78,16 +78,16 @@ impl Denial {
                  such as `github-actions`. An operator proposes that:"
             }
             Denial::NoSubject => {
-                "Persons have not decided as which subject this account asks. An operator proposes that:"
+                "This account is not linked to an agent of redlatch yet. An operator can propose the link:"
             }
             Denial::Unclear(Doubt::Words) => "Write only `/land`, `/land COMMIT` or `/land cancel` in the first line.",
             Denial::Unclear(Doubt::Edited) => {
-                "An edited comment asks for no landing, and GitLab takes an emoji for an edit. Write a new comment."
+                "An edited comment does not count. On GitLab, an emoji reaction is an edit too. Write a new comment."
             }
-            Denial::Unclear(Doubt::InReview) => "A review asks for no landing. Write `/land` as a comment of its own.",
+            Denial::Unclear(Doubt::InReview) => "`/land` does not count in a review. Write it as a comment of its own.",
             Denial::Unclear(Doubt::OtherBase) => "The base branch has changed since you asked. Ask again.",
             Denial::UnclearInQueue => {
-                "That is no clear order, so the request stays in the queue. To withdraw it, comment `/land cancel`."
+                "That command is unclear, so the request stays in the queue. To withdraw it, comment `/land cancel`."
             }
             Denial::UnsureHead(_) => "It is not certain that you mean the present head. Look at it, and then comment:",
             Denial::Outdated => "A stop or a change of the rules has come since you asked. Ask again.",
@@ -97,10 +97,10 @@ impl Denial {
                 "The repository's settings and the branch's rules allow no method for this pull request. If it has \
                  merge commits, rebase it. Otherwise allow a method in both."
             }
-            Denial::Replaced => "A later order has replaced this one.",
+            Denial::Replaced => "A later comment or label has replaced this one.",
             Denial::AlreadyQueued => "It is in the queue already.",
             Denial::NothingToCancel => "No request for this pull request is in the queue now.",
-            Denial::TooLateToCancel => "That cancel has not ended the request. If it still waits, cancel it again.",
+            Denial::TooLateToCancel => "The request was not cancelled. If it still waits, cancel it again.",
             Denial::Refused(_) => NOT_LANDED,
         }
     }
@@ -148,15 +148,19 @@ impl Story<'_> {
     pub(super) fn status(&self) -> (CommitState, &'static str) {
         match self.intent_state() {
             "done" => (Success, "Landed."),
-            "being_undone" => (Pending, "A stop undoes this landing."),
+            "being_undone" => (Pending, "A stop is undoing this landing."),
             "undone" => (Failure, "A stop has undone this landing."),
-            "not_undone" => (Failure, "A stop could not undo this landing. The branch is frozen."),
-            "outcome_unknown" => (Failure, "The branch has moved elsewhere. Persons must look."),
+            "not_undone" => {
+                (Failure, "A stop could not undo this landing. The branch is stopped until persons decide.")
+            }
+            "outcome_unknown" => {
+                (Failure, "The branch is at an unexpected commit. A person must find out whether this has landed.")
+            }
             _ if self.attempt.queued.is_some() => self.status_in_queue(),
             "" if self.failed_try().is_some() => (Failure, CHECK_FAILED),
             "" => (Pending, "The checks are running."),
-            "undecided" => (Pending, "The decision is open."),
-            "authorized" | "prepared" | "committed" | "claimed" => (Pending, "Decided. The relay lands it."),
+            "undecided" => (Pending, "It waits for a decision."),
+            "authorized" | "prepared" | "committed" | "claimed" => (Pending, "Approved. The relay is landing it."),
             "withheld" => (Failure, STOPPED),
             _ => (Failure, NOT_LANDED),
         }
@@ -210,7 +214,7 @@ impl Story<'_> {
         if !self.has_landed()
             && let Some((place, entry)) = self.place
         {
-            lines.push(format!("queue    place {place}, {}", entry.summary));
+            lines.push(format!("queue    number {place}, {}", entry.summary));
         }
         let cause = reason.clone().or(end.as_ref().filter(|it| it.cause != RequestEnd::Landed).map(describe_end));
         lines.extend(cause.iter().flat_map(|it| it.lines()).map(|it| format!("cause    {}", it.trim())));

@@ -1,0 +1,140 @@
+//! What an amendment changes in the constitution.
+//!
+//! A person signs the whole new constitution, which names the digest of its predecessor. So the predecessor and the
+//! differences determine the signed text, and a node cannot hide a difference by reporting other rules.
+
+use redlatch_journal::summary::{summary, terms_of};
+use redlatch_types::Digest;
+use redlatch_types::records::{ActionPayload, AmendPayload, ConstitutionV1, SovereignActionIntentV1};
+
+/// Says how to read the differences.
+const LEGEND: &str = "changes: + is added, - is removed, all other rules stay\n";
+/// The name of a rule about owners. The order of these rules matters, so all of them show if one changes.
+const OWNERS: &str = "owners of";
+
+/// A name and its value.
+type Term = (&'static str, String);
+
+/// The summary of an amendment, with its differences from `in_force` in place of the whole constitution.
+///
+/// Returns `None` if the person must read the whole summary: the intent is no amendment of exactly `in_force`, it
+/// changes the order of rules, or no term differs.
+pub fn short_summary(intent: &SovereignActionIntentV1, in_force: &ConstitutionV1) -> Option<String> {
+    let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else {
+        return None;
+    };
+    let changes = changes(in_force, &amendment.constitution)?;
+    let whole = summary(intent, &intent.digest());
+    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload)).as_str())?;
+    Some(format!("{start}{LEGEND}{changes}"))
+}
+
+fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1) -> Option<String> {
+    if in_force.digest() != next.previous_constitution_digest {
+        return None;
+    }
+    let terms = |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })));
+    // These fields differ in every amendment. The summary's line `what` has the version and the start.
+    let old = terms(ConstitutionV1 {
+        constitution_epoch: next.constitution_epoch,
+        effective_at: next.effective_at,
+        previous_constitution_digest: next.previous_constitution_digest,
+        old_runtime_approval_digest: Digest::ZERO,
+        ..in_force.clone()
+    });
+    let shows_owners = in_force.owner_rules() != next.owner_rules();
+    let text = difference(&old, &terms(next.clone()), |name| name.starts_with(' '), shows_owners)?;
+    (!text.is_empty()).then_some(text)
+}
+
+/// The lines that differ. A rule is a term with the parts that follow it. `None` if the common rules differ in order.
+fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owners: bool) -> Option<String> {
+    let mut old_rules = old.chunk_by(|_, next| is_part(next.0)).peekable();
+    let mut new_rules = new.chunk_by(|_, next| is_part(next.0)).peekable();
+    let mut text = String::new();
+    loop {
+        while let Some(removed) = old_rules.next_if(|rule| !new.contains(&rule[0])) {
+            text += &lines("- ", removed);
+        }
+        while let Some(added) = new_rules.next_if(|rule| !old.contains(&rule[0])) {
+            text += &lines("+ ", added);
+        }
+        match (old_rules.next(), new_rules.next()) {
+            (None, None) => return Some(text),
+            (Some(before), Some(after)) if before[0] == after[0] => {
+                if before != after || (shows_owners && after[0].0 == OWNERS) {
+                    text += &lines("", &after[..1]);
+                    text += &difference(&before[1..], &after[1..], |_| false, false)?;
+                }
+            }
+            _ => return None,
+        }
+    }
+}
+
+fn lines(sign: &str, terms: &[Term]) -> String {
+    Vec::from_iter(terms.iter().map(|(name, value)| format!("{sign}{name}: {value}\n"))).concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{MAIN, World, development_genesis, id, unit_check};
+    use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
+
+    use super::*;
+
+    fn owner_rule(path: &str) -> OwnerRule {
+        let owners = Owners { approvals: 1, persons: vec![id("deputy")] };
+        OwnerRule { realm: id("repo"), owned: Owned::Paths(Text::lossy(path)), owners }
+    }
+
+    fn in_force() -> ConstitutionV1 {
+        let mut constitution = development_genesis().constitution;
+        constitution.checks = vec![unit_check()];
+        constitution.set_owner_rules(&["a", "b"].map(owner_rule));
+        constitution
+    }
+
+    fn amended(edit: impl FnOnce(&mut ConstitutionV1)) -> ConstitutionV1 {
+        let mut next = in_force();
+        next.previous_constitution_digest = next.digest();
+        next.constitution_epoch = next.constitution_epoch.next();
+        edit(&mut next);
+        next
+    }
+
+    #[test]
+    fn shows_only_the_changed_part_of_a_rule() {
+        let constitution = amended(|it| it.checks[0].command = Text::lossy("true"));
+        let mut world = World::new();
+        let landing = world.freeze_landing(MAIN, 0, 1);
+        let payload = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
+        let intent = SovereignActionIntentV1 { payload, ..world.intent(landing) };
+        let text = short_summary(&intent, &in_force()).expect("a difference");
+        let changes = "check: unit in repo\n-   command: make test\n+   command: true\n";
+        assert!(text.ends_with(&format!("intent: {}\n{LEGEND}{changes}", intent.digest())), "{text}");
+    }
+
+    #[test]
+    fn shows_a_removed_rule_with_its_parts() {
+        let text = changes(&in_force(), &amended(|it| it.checks.clear())).expect("a difference");
+        assert!(text.starts_with("- check: unit in repo\n") && text.contains("-   command: make test\n"), "{text}");
+    }
+
+    #[test]
+    fn shows_a_new_rule_about_owners_among_the_others() {
+        let rules = ["a", "c", "b"].map(owner_rule);
+        let text = changes(&in_force(), &amended(|it| it.set_owner_rules(&rules)));
+        let [first, added, last] = rules;
+        assert_eq!(text, Some(format!("owners of: {first}\n+ owners of: {added}\nowners of: {last}\n")));
+    }
+
+    #[test]
+    fn gives_no_difference_for_another_predecessor_or_another_order() {
+        let next = amended(|it| it.checks.clear());
+        let mut forged = in_force();
+        forged.checks[0].command = Text::lossy("true");
+        assert_eq!(changes(&forged, &next), None);
+        assert_eq!(changes(&in_force(), &amended(|it| it.set_owner_rules(&["b", "a"].map(owner_rule)))), None);
+    }
+}
