@@ -28,6 +28,15 @@ impl Mcp {
         Mcp::of(&mut clone.command("agent", "mcp --wait 0"))
     }
 
+    fn with_few_tools(clone: &Checkout) -> Mcp {
+        Mcp::of(&mut clone.command("agent", "mcp --wait 0 --few-tools"))
+    }
+
+    fn lists(&mut self, tool: &str) -> bool {
+        let answer = self.ask("tools/list", "{}");
+        answer["result"]["tools"].as_array().expect("a list").iter().any(|it| it["name"] == tool)
+    }
+
     fn of(server: &mut Command) -> Mcp {
         let mut child = server.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let answers = BufReader::new(child.stdout.take().expect("a pipe"));
@@ -79,7 +88,7 @@ impl Drop for Mcp {
 pub(super) fn check_log_has(clone: &Checkout, branch: &str, line: &str) {
     let mut mcp = Mcp::start(clone);
     for arguments in [json!({}), json!({ "commit": branch })] {
-        mcp.until("check_log", &arguments, line);
+        assert_eq!(mcp.until("check_log", &arguments, line)["untrusted_data"]["outcome"], "failed");
     }
 }
 
@@ -170,7 +179,8 @@ fn bad_calls_are_refused(mcp: &mut Mcp, clone: &Checkout) {
         assert!(refused.to_string().contains(&format!("argument `{name}`")), "{refused}");
     }
     mcp.until("land", &json!({ "key": "one", "rebase": null }), "has landed");
-    for fact in [r#""refs/heads/main""#, "all branches and tags", "*: sh check.sh"] {
+    for fact in [r#"{"branch":"refs/heads/main","checks":""#, "all branches and tags", "*: sh check.sh", r#""yours":["#]
+    {
         mcp.until("status", &json!({}), fact);
     }
     let repeated = mcp.ask("tools/call", r#"{"name":"land","arguments":{"ref":"topic","ref":"main"}}"#);
@@ -193,11 +203,16 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     for (options, untracked) in [("--hook", "?? .mcp.json\n?? CLAUDE.md"), ("--undo", "")] {
         clone.run(&format!("attach claude {options}")).assert_exit(0, &[]);
         assert_eq!(clone.git("status --porcelain"), untracked);
+        let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).unwrap_or_default();
+        assert_eq!(servers.contains("--few-tools"), options == "--hook");
     }
     hook(&clone, claude, "git status").assert_exit(0, &[]);
     assert_eq!(hook(&clone, cursor, "ls").json()["permission"], "allow");
     hook(&clone, claude, "git push").assert_exit(BLOCKED, &["`land`"]);
     clone.run(claude).assert_exit(BLOCKED, &["description of the call"]);
+    eventually("an agent without a mission gets no tool for one", STEP_TIMEOUT, || {
+        (!Mcp::with_few_tools(&clone).lists("mission_update")).then_some(())
+    });
     every_tool_names_the_runner_that_has_never_run(&organism, &clone);
 
     clone.json("operator", "red raise --scope subject:second --reason drill");
@@ -217,11 +232,13 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
 
     organism.kill_all();
     hook(&clone, "hook claude", "ls").assert_exit(BLOCKED, &["is unknown"]);
-    let mut mcp = Mcp::start(&clone);
+    let mut mcp = Mcp::with_few_tools(&clone);
+    assert!(mcp.lists("mission_update") && !mcp.lists("remember"));
     let status = mcp.call("status", &json!({}));
     assert_eq!(status["state"], "unavailable", "{status:#}");
     assert_eq!(status["untrusted_data"]["facts"][0]["freshness"], "unknown");
-    mcp.until("remember", &json!({ "text": "outage" }), DONE);
+    mcp.until("more", &json!({ "tool": "remember" }), "input_schema");
+    mcp.until("more", &json!({ "tool": "remember", "arguments": { "text": "outage" } }), DONE);
     let notes = mcp.until("recall", &json!({}), "outage");
     assert_eq!(notes["untrusted_data"]["records"][0]["author"], "agent");
 }

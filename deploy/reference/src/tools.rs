@@ -8,7 +8,7 @@ use crate::programs::Programs;
 
 const INTRODUCTION: &str = "\
 These are the operations that `redlatch mcp` offers as tools, and `redlatch serve` as `POST /v1/NAME`.
-[Connecting an agent](../guides/agents.md) explains their answers.
+[Connecting an agent](../guides/agents.md) explains their answers, and which tools `attach` lists.
 
 An operation *reads*, *records* something in the journal, *proposes* an action that others decide, *calls* an
 effector after such a decision, *continues* a proposal, or *stores* something in the brain.";

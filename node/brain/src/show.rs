@@ -27,6 +27,10 @@ pub(crate) fn hits(answer: &Answer) -> String {
             let _ = writeln!(text, "  | {}", escape::line(&line.replace('\t', "    ")));
         }
     }
+    for hit in &answer.weak_hits {
+        let line = format!("{}  (only a guess: {})", hit.anchor, hit.reason);
+        let _ = writeln!(text, "{:11}{}", "weak hit", escape::line(&line));
+    }
     for anchor in &answer.omitted {
         let _ = writeln!(text, "{:11}{}", "omitted", escape::line(&anchor.to_string()));
     }
@@ -106,8 +110,10 @@ mod tests {
             hops: None,
             data: Some(forged.to_owned()),
         };
-        let answer = Answer { hits: vec![hit], reason: forged.to_owned(), ..Answer::default() };
+        let weak_hits = vec![hit.clone()];
+        let answer = Answer { hits: vec![hit], weak_hits, reason: forged.to_owned(), ..Answer::default() };
         let text = hits(&answer) + &verdict(&answer);
+        assert!(text.contains("\nweak hit   ") && text.contains("(only a guess: "), "{text}");
         assert!(!text.contains("\nact") && !text.contains('\u{1b}'), "{text}");
     }
 

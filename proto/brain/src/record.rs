@@ -9,7 +9,9 @@ use crate::anchor::Anchor;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remember {
-    /// Default: note. A report goes to the mailbox, and a reply settles it. A promotion shares a note with all repositories.
+    /// Default: note. A lock tells others which files you work on. A trail records a search, a perspective saves a
+    /// query, and a soul is the handover document. A report names a wrong answer, and a reply settles it. A promotion
+    /// shares a note with all repositories.
     #[serde(default)]
     pub kind: Kind,
     /// The claim, remark or reason, in Markdown. For a perspective, the input of its query.

@@ -33,14 +33,18 @@ def person(*words: str) -> None:
 
 
 class Agent:
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, listed: set[str]) -> None:
         self.client = client
+        self.listed = listed
         self.called: set[str] = set()
 
     async def call(self, tool: str, arguments: Json) -> Json:
-        self.called.add(tool)
+        if tool not in self.listed:
+            return await self.call("more", {"tool": tool, "arguments": arguments})
+        self.called |= {tool, arguments.get("tool", tool)}
         reply = (await self.client.call_tool(tool, arguments)).structured_content
         assert isinstance(reply, dict)
+        assert reply["next"].get("tool", tool) in self.listed, reply
         print(f"agents: {tool} {reply['state']}: {reply['next']['text']}")
         return reply
 
@@ -49,8 +53,9 @@ class Agent:
         while True:
             reply = await self.call(tool, arguments)
             data = reply.get("untrusted_data", {})
-            if reply.get("code") == "check_missing":
+            if data.get("check_failed"):
                 log = await self.call("check_log", {})
+                assert (reply["code"], log["untrusted_data"]["outcome"]) == ("check_missing", "failed"), reply
                 commit(re.findall(r"FAILED (\S+)", log["untrusted_data"]["end"])[0], "true")
             elif data.get("waits_for") == "land" and not Path("mission.test").exists():
                 commit("mission.test", "true")
@@ -142,12 +147,14 @@ async def main() -> None:
     server["args"] += ["--wait", "2"]
     async with Client(StdioServerParameters(**server)) as client:
         assert client.protocol_version == "2026-07-28"
-        agent = Agent(client)
+        tools = {it.name: it.model_dump(by_alias=True) for it in (await client.list_tools()).tools}
+        others = set(tools["more"]["inputSchema"]["properties"]["tool"]["enum"])
+        agent = Agent(client, set(tools))
         parts = (lands_after_a_repair, finishes_a_mission, makes_a_guarded_call, lands_a_proven_patch)
         for part in (*parts, withdraws_what_waits_for_persons, stops_at_a_red):
             await part(agent)
         await agent.call("wait", {"mission": "m1"})
-        assert agent.called == {tool.name for tool in (await client.list_tools()).tools}, agent.called
+        assert agent.called == agent.listed | others, agent.called
 
 
 asyncio.run(main())

@@ -15,7 +15,10 @@ type Reply = {
 };
 
 const client = new Client({ name: "interop", version: "1" });
-await client.connect(new StdioClientTransport(JSON.parse(readFileSync(".mcp.json", "utf8")).mcpServers.redlatch));
+const server = JSON.parse(readFileSync(".mcp.json", "utf8")).mcpServers.redlatch;
+// Only the whole list has the schemas of the answers. agent.py uses the short one.
+assert.equal(server.args.pop(), "--few-tools");
+await client.connect(new StdioClientTransport(server));
 const uncalled = new Set((await client.listTools()).tools.map((tool) => tool.name));
 
 async function call(name: string, values: Arguments, state = "done"): Promise<Reply> {

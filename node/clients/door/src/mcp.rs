@@ -1,6 +1,7 @@
 //! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
 
 mod digests;
+mod few;
 
 use std::sync::Arc;
 
@@ -21,12 +22,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
+use self::few::Needs;
 use crate::catalog::{self, CATALOG, Effect, Operation};
 use crate::context::{Door, DoorOptions};
 use crate::host::INSTRUCTION;
 use crate::input::{self, TooLong};
 use crate::operations::landing;
-use crate::reply::Reply;
+use crate::reply::{Arguments, Reply};
 
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The server reads a refused message up to this size, to find its id. Some hosts write the id last.
@@ -39,6 +41,9 @@ const INVALID_REQUEST: i32 = -32600;
 pub struct Mcp {
     #[command(flatten)]
     door: DoorOptions,
+    /// List only the tools that the agent needs at the start. The tool `more` reaches the others. `attach` sets this.
+    #[arg(long)]
+    few_tools: bool,
 }
 
 impl Mcp {
@@ -49,11 +54,13 @@ impl Mcp {
     pub async fn run(&self, common: &Common) -> Done {
         let door = Door::open(&self.door, common, Ingress::Mcp).await?;
         world::spawn(landing::resume(Arc::clone(&door)));
+        let needs = if self.few_tools { Some(Needs::of(&door.client).await) } else { None };
+        let tools = Tools { door: Arc::clone(&door), needs };
         let (to_server, requests) = tokio::io::duplex(1 << 16);
         let (answers, from_server) = tokio::io::duplex(1 << 16);
         world::spawn(pass_requests(to_server));
         let serving = async {
-            match Tools(Arc::clone(&door)).serve((requests, answers)).await {
+            match tools.serve((requests, answers)).await {
                 Ok(server) => server.waiting().await.map(drop).map_err(|it| it.to_string()),
                 Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
                 Err(error) => Err(error.to_string()),
@@ -112,16 +119,22 @@ async fn write_line(line: String) -> bool {
     world::blocking(move || output::write_text(&(line + "\n"))).await == Ok(Reader::Reads)
 }
 
-struct Tools(Arc<Door>);
+struct Tools {
+    door: Arc<Door>,
+    /// `None` if the server lists all tools.
+    needs: Option<Needs>,
+}
 
-fn tool(operation: &Operation) -> Tool {
+fn all_tools() -> Vec<Tool> {
+    CATALOG.iter().map(|it| tool(it, it.input.clone()).with_raw_output_schema(Arc::new(it.output.clone()))).collect()
+}
+
+fn tool(operation: &Operation, input: Arguments) -> Tool {
     let hints = ToolAnnotations::new()
         .read_only(matches!(operation.effect, Effect::Reads | Effect::Asks))
         .destructive(matches!(operation.effect, Effect::Proposes | Effect::Calls))
         .idempotent(!matches!(operation.effect, Effect::Records | Effect::Calls | Effect::Stores));
-    Tool::new(operation.name, operation.about, operation.input.clone())
-        .with_raw_output_schema(Arc::new(operation.output.clone()))
-        .with_annotations(hints)
+    Tool::new(operation.name, operation.about, input).with_annotations(hints)
 }
 
 impl ServerHandler for Tools {
@@ -136,7 +149,7 @@ impl ServerHandler for Tools {
         _: Option<PaginatedRequestParams>,
         _: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        Ok(ListToolsResult::with_all_items(CATALOG.iter().map(tool).collect()))
+        Ok(ListToolsResult::with_all_items(self.needs.map_or_else(all_tools, Needs::tools)))
     }
 
     async fn call_tool(
@@ -144,11 +157,20 @@ impl ServerHandler for Tools {
         request: CallToolRequestParams,
         _: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let operation = catalog::find(&request.name);
-        let operation =
-            operation.ok_or_else(|| ErrorData::invalid_params("no tool has this name: list the tools", None))?;
-        let reply = operation.call(&self.0, request.arguments.unwrap_or_default()).await;
-        let mut reply = reply.unwrap_or_else(Reply::from);
+        let arguments = request.arguments.unwrap_or_default();
+        let asked = match (catalog::find(&request.name), self.needs) {
+            (Some(operation), _) => Ok((operation, Some(arguments))),
+            (None, Some(needs)) if request.name == few::MORE => needs.read_more(arguments),
+            _ => return Err(ErrorData::invalid_params("no tool has this name: list the tools", None)),
+        };
+        let mut reply = match asked {
+            Ok((operation, Some(arguments))) => operation.call(&self.door, arguments).await.unwrap_or_else(Reply::from),
+            Ok((operation, None)) => few::describe(operation),
+            Err(failure) => Reply::from(failure),
+        };
+        if let Some(needs) = self.needs {
+            needs.redirect(&mut reply.next);
+        }
         reply.untrusted_data.iter_mut().for_each(digests::shorten);
         let result = match reply.code {
             Some(_) => CallToolResult::structured_error(json!(reply)),

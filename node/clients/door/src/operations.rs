@@ -26,7 +26,7 @@ pub(crate) struct Wait {
     landing: Option<Key>,
     /// The mission, such as m7.
     mission: Option<Mission>,
-    /// The intent of a call.
+    /// The `intent` in the answer to a call.
     call: Option<Digits>,
 }
 

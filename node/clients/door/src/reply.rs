@@ -62,7 +62,7 @@ impl Next {
     }
 
     pub(crate) fn pending() -> Next {
-        Next::call("A RED has been raised, and may cover you. Try again in a few seconds.", "status", Value::Null)
+        Next::call("A stop has been ordered, and may cover you. Try again in a few seconds.", "status", Value::Null)
     }
 
     pub(crate) fn stopped() -> Next {

@@ -12,6 +12,8 @@ use crate::words;
 
 /// How many anchors `north` passes on to `context`.
 const NEXT_ANCHORS: usize = 3;
+/// How many files an answer lists although it abstains.
+const WEAK_HITS_MAX: usize = 3;
 /// Only the beginning of a larger file is searched for the best place.
 const SEARCHED_LINES_MAX: usize = 20_000;
 
@@ -36,12 +38,15 @@ impl View<'_> {
             let places: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &places) });
         }
-        if verdict != Verdict::Abstain {
+        let (hits, count) = if verdict == Verdict::Abstain {
+            (&mut answer.weak_hits, limit.min(WEAK_HITS_MAX))
+        } else {
             let left_out = ranked.len().saturating_sub(limit);
             answer.limits.extend(not_listed(left_out, "weaker hit", "seek with a higher limit"));
-            for (file, score) in ranked.into_iter().take(limit) {
-                answer.hits.push(Hit { score, ..self.best_place(&evidence, file, named == Some(file))? });
-            }
+            (&mut answer.hits, limit)
+        };
+        for (file, score) in ranked.into_iter().take(count) {
+            hits.push(Hit { score, ..self.best_place(&evidence, file, named == Some(file))? });
         }
         Ok(answer)
     }

@@ -97,6 +97,9 @@ fn seek_abstains_on_foreign_words_and_on_an_unknown_name_of_known_words() {
         let answer = seek(&project, words);
         assert_eq!((answer.verdict, answer.hits.len()), (Verdict::Abstain, 0), "{words}");
     }
+    let guessed = seek(&project, "rotate the kubernetes ingress certificate order");
+    assert!((1..=3).contains(&guessed.weak_hits.len()), "{guessed:?}");
+    assert!(seek(&project, "add_tax").weak_hits.is_empty());
 }
 
 #[test]

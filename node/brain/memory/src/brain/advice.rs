@@ -117,6 +117,7 @@ impl Call<'_> {
         if answer.verdict == Verdict::Abstain && notes.iter().any(|(rank, _)| rank.terms > 0) {
             answer.verdict = Verdict::Verify;
             answer.reason = "no file matches, but a note does".to_owned();
+            answer.weak_hits.clear();
             // The rate was that of abstaining, and history says nothing about notes.
             answer.hit_rate = None;
         }

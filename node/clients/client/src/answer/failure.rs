@@ -3,7 +3,7 @@
 use redlatch_base::exit::ExitCode;
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureCause};
 
 /// What every command prints with `-o json` if it fails.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -28,6 +28,9 @@ pub struct FailureView {
     /// Whether the same command line may succeed later and cannot have a second effect. If an outage leaves it `false`,
     /// the hint says how to repeat the command.
     pub retry_is_safe: bool,
+    /// Whether a check has run and failed. `code` is then `check_missing`, as for a check that has not run.
+    #[serde(default)]
+    pub check_failed: bool,
 }
 
 impl From<&Failure> for Failed {
@@ -46,7 +49,23 @@ impl From<&Failure> for Failed {
             hint: failure.hint.clone(),
             event_id: failure.event_id.map(|it| it.to_string()),
             retry_is_safe: failure.is_retry_safe(),
+            check_failed: failure.cause == Some(FailureCause::CheckFailed),
         };
         Failed { error }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Refusal;
+
+    use super::*;
+    use crate::failure::refused;
+
+    #[test]
+    fn tells_a_failed_check_from_a_missing_one() {
+        let missing = refused(Refusal::CheckMissing);
+        let failed = missing.clone().caused_by(FailureCause::CheckFailed);
+        assert_eq!([missing, failed].map(|it| Failed::from(&it).error.check_failed), [false, true]);
     }
 }

@@ -382,7 +382,7 @@ structures! {
     Submitted { result, intent, event_id, position, term, index }
     Proposed { intent, decided_by, event_id }
     Failed { error }
-    FailureView { code, exit_code, cause, hint, event_id, retry_is_safe }
+    FailureView { code, exit_code, cause, hint, event_id, retry_is_safe, check_failed }
     Approved { intent, approver, challenge, stage, position }
     Declined { intent, person, reason, ended }
     CreatedAuthenticator { person, key, authenticator, record }

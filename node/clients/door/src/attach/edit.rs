@@ -47,7 +47,7 @@ pub(super) fn has_server(host: Host, text: &str) -> bool {
 pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
     let entry = command
         .and_then(<[String]>::split_first)
-        .map(|(program, options)| (program, [options, &["mcp".to_owned()]].concat()));
+        .map(|(program, options)| (program, [options, &["mcp".to_owned(), "--few-tools".to_owned()]].concat()));
     if host == Host::Codex {
         return toml_server(text, entry);
     }

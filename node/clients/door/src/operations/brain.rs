@@ -53,7 +53,7 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
         Ok(brain) => as_agent(brain, &door.options),
         Err(failure) => {
             let next = Next::say(
-                "Work without the brain: the other tools do not need it. Tell your user the command in untrusted_text.",
+                "Work without the code index: the other tools do not need it. Tell your user the command in untrusted_text.",
             );
             return Reply { next, ..failure.into() };
         }
@@ -101,8 +101,8 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
     match outcome {
         Ok(Some(answer)) => {
             let mut rest = json!(answer).as_object().cloned().unwrap_or_default();
-            rest.remove("verdict");
-            rest.remove("next");
+            rest.shift_remove("verdict");
+            rest.shift_remove("next");
             let verdict = answer.verdict.word();
             Reply::new(State::Done, Found { verdict, rest }, next(request, &answer))
         }
@@ -110,7 +110,7 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
             state: State::Waiting,
             code: None,
             next: call(
-                "The brain still reads the repository, and goes on meanwhile. Ask again with the same arguments.",
+                "The code index still reads the repository, and goes on meanwhile. Ask again with the same arguments.",
                 request,
             ),
             untrusted_data: None,
@@ -138,22 +138,27 @@ fn next(request: &Request, answer: &Answer) -> Next {
         (Request::Remember(_), _) => "The record is stored. Go on with your work.",
         (Request::Recall(_), _) => "Check a stale record against the code before you rely on it.",
         (Request::Prove(_), Verdict::Abstain) => {
-            "The brain does not know what uses this file. Search for its users, and run all tests. Then call `apply`."
+            "The code index does not know what uses this file. Search for its users, and run all tests. Then call `apply`."
         }
         (Request::Impact(_), Verdict::Abstain) => {
-            "The brain does not know what this change reaches. Search for its users yourself, and run all tests."
+            "The code index does not know what this change reaches. Search for its users yourself, and run all tests."
         }
         (Request::Prove(_), _) => "Read the impact. Then give `apply` your patch and a message.",
         (Request::Apply(_), _) if commit.is_some() => {
             "The commit is on no branch, and your files are unchanged. To land it, give `land` its id as `commit`."
         }
         (Request::Apply(_), _) => {
-            "This is a preview. Call `prove` for each unproven file. Then repeat this call with a message."
+            "This is a preview. Call `prove` for each file that has `unproven`. Then repeat this call with a message."
         }
         (Request::Impact(_), _) => {
             "Check the hits, and run their tests. An empty list does not mean that a change is safe."
         }
-        (_, Verdict::Abstain) => "The brain does not know. Try `seek` with other words, or search the files yourself.",
+        (_, Verdict::Abstain) if !answer.weak_hits.is_empty() => {
+            "The code index does not know, and weak_hits are only guesses. Try `seek` with other words, or search the files yourself."
+        }
+        (_, Verdict::Abstain) => {
+            "The code index does not know. Try `seek` with other words, or search the files yourself."
+        }
         (Request::North(_) | Request::Seek(_), _) => return read_hits(answer),
         _ => "Do your work. `impact` lists what a change reaches, and `remember` keeps what others should know.",
     };

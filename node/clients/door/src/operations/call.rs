@@ -35,7 +35,7 @@ pub(crate) struct Call {
     /// Input files by name, as paths in your clone.
     #[serde(default)]
     inputs: BTreeMap<String, Option<String>>,
-    /// Only if several realms have the action.
+    /// Only if `actions` lists the action with several realms.
     realm: Option<String>,
     /// Your name for this request. A repeat with it finds the first call, also after its end.
     key: Option<Key>,
@@ -48,8 +48,8 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
     let actions = door.client.actions().await?;
     let (state, text) = match (actions.actions.is_empty(), actions.unanswered.is_empty()) {
         (false, _) => (State::Done, "Ask for one of these with `call`."),
-        (true, true) => (State::Done, "No effector offers you an action. Only your user can add one."),
-        (true, false) => (State::Unavailable, "The effector does not answer. Tell your user."),
+        (true, true) => (State::Done, "You have no guarded action. Only your user can add one."),
+        (true, false) => (State::Unavailable, "The service that runs the actions does not answer. Tell your user."),
     };
     Ok(Reply::new(state, actions, Next::say(text)))
 }

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::{Effect, Manifest, Problem};
+use redlatch_client::answer::{Effect, Manifest, Problem, Queue};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::red::OwnStop;
 use redlatch_client::{ExitCode, Failure, describe};
+use redlatch_types::Digest;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -30,16 +31,57 @@ const PAGE_DEFAULT: u8 = 20;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Nothing {}
 
-pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest>, Failure> {
+/// What an agent needs for its work, and then the manifest.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Overview {
+    /// The branch that `land` uses by default. Null if it is unknown.
+    branch: Option<String>,
+    /// One line for each check, with its command, or `none`. Null if they are unknown.
+    checks: Option<String>,
+    /// Null if it is unknown.
+    queue: Option<OwnQueue>,
+    #[serde(flatten)]
+    manifest: Manifest,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct OwnQueue {
+    /// How many landing requests of all agents wait.
+    waiting: usize,
+    /// Your requests, each with its id and what it waits for.
+    yours: Vec<String>,
+}
+
+impl Overview {
+    fn new(manifest: Manifest, queue: Option<OwnQueue>) -> Overview {
+        let [branch, checks] = ["landing_ref", "checks"].map(|name| manifest.fresh(name).map(str::to_owned));
+        let mut overview = Overview { branch, checks, queue, manifest };
+        // Readers check the digest against the whole object.
+        overview.manifest.manifest_sha256.clear();
+        overview.manifest.manifest_sha256 = Digest::of(json!(overview).to_string().as_bytes()).to_string();
+        overview
+    }
+}
+
+fn own_queue(queue: &Queue, agent: &str) -> OwnQueue {
+    let own = queue.entries.iter().filter(|it| it.agent == agent);
+    let yours = own.map(|it| format!("{:.12}: {}", it.request, it.summary)).collect();
+    OwnQueue { waiting: queue.entries.len(), yours }
+}
+
+pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview>, Failure> {
     let client = door.client.with_deadline(STATUS_TIMEOUT);
-    let (manifest, stop, mission, signer) = futures::join!(
+    let (manifest, stop, mission, signer, queue) = futures::join!(
         client.manifest_for_clone(Path::new(".")),
         client.own_stop(),
         super::mission::own(&client),
-        client.signer()
+        client.signer(),
+        Box::pin(client.queue())
     );
     let manifest = manifest?;
-    let scopes = signer.map(|(it, _)| it.subject.scopes).unwrap_or_default();
+    let subject = signer.ok().map(|(it, _)| it.subject);
+    let queue = queue.ok().zip(subject.as_ref()).map(|(queue, own)| own_queue(&queue, own.subject_id.as_str()));
+    let scopes = subject.map(|it| it.scopes).unwrap_or_default();
     let is_own = |it: &Problem| it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository);
     let has_open_red = manifest.problems.iter().any(Problem::is_open_red);
     let has_outage = manifest.problems.iter().any(|it| it.effect == Effect::Unavailable && is_own(it));
@@ -49,7 +91,7 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
         (Err(_), _) => (
             State::Unavailable,
             Next::call(
-                "No majority of the nodes answers, so nothing can land. Ask again in a minute.",
+                "Too few of redlatch's servers answer, so nothing can land. Ask again in a minute.",
                 "status",
                 json!({}),
             ),
@@ -70,7 +112,7 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
             (State::Done, Next::call("No stop covers you. When your work is committed, land it.", "land", json!({})))
         }
     };
-    Ok(Reply::new(state, manifest, next))
+    Ok(Reply::new(state, Overview::new(manifest, queue), next))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -84,6 +126,8 @@ pub(crate) struct WhichLog {
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Log {
+    /// `passed`, `failed` or `nothing_checked`. Null if it is unknown, as for the log of another commit.
+    outcome: Option<String>,
     log: String,
     /// Whether the log has more than this end.
     is_cut: bool,
@@ -101,21 +145,24 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         Some(typed) => Some(door.client.find_log(&of, &parse("log", &typed.0)?).await?),
         None => None,
     };
-    let mut read = door.client.check_log(&of, digest).await?;
+    let (read, checks) = futures::join!(door.client.check_log(&of, digest), Box::pin(door.client.latest_checks(&of)));
+    let mut read = read?;
+    let tries = checks.map(|it| it.tries).unwrap_or_default();
+    let outcome = tries.into_iter().rfind(|it| it.log_digest.as_ref() == Some(&read.log_digest)).map(|it| it.state);
     read.log = redlatch_client::logs::without_colours(&read.log);
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
         0 => Next::say("This is the whole log."),
         _ => Next::say(&format!("This is the log's end. `redlatch check log {}` prints all of it.", read.log_digest)),
     };
-    let log = Log { log: read.log_digest, is_cut: start > 0, end: read.log[start..].to_owned() };
+    let log = Log { outcome, log: read.log_digest, is_cut: start > 0, end: read.log[start..].to_owned() };
     Ok(Reply::new(State::Done, log, next))
 }
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichIntent {
-    /// Digest of the intent.
+    /// The `intent` in the answer to a landing or a call.
     intent: Digits,
 }
 
@@ -197,6 +244,23 @@ pub(crate) async fn autonomy(door: Arc<Door>, _: Nothing) -> Result<Reply<OwnAut
         is_measured: report.rule.is_some(),
         standings: standings.filter_map(|it| json!(it).as_object().cloned()).collect(),
     };
-    let next = Next::say("Go on with your work. You cannot raise your own tier.");
+    let next = Next::say("Go on with your work. You cannot widen your own permissions.");
     Ok(Reply::new(State::Done, answer, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_begins_with_branch_checks_and_queue_and_its_digest_covers_them() {
+        let fact = |name, freshness| json!({ "name": name, "freshness": freshness, "value": "main", "source": "" });
+        let manifest = json!({ "schema": "", "organism_id": "", "generated_at": "", "present": [],
+            "manifest_sha256": "old", "facts": [fact("landing_ref", "fresh"), fact("checks", "stale")] });
+        let mut answer = json!(Overview::new(serde_json::from_value(manifest).unwrap(), None));
+        let digest = std::mem::replace(&mut answer["manifest_sha256"], json!(""));
+        let text = answer.to_string();
+        assert!(text.starts_with(r#"{"branch":"main","checks":null,"queue":null,"schema":"#), "{text}");
+        assert_eq!(digest, Digest::of(text.as_bytes()).to_string());
+    }
 }

@@ -46,10 +46,10 @@ pub(crate) struct Land {
     /// If the branch has moved on, rebase the commit, and land the result. Your files stay as they are.
     #[serde(default)]
     rebase: bool,
-    /// Create the branch even if its name looks like a slip of the default branch.
+    /// Create the branch even if its name looks like a typo of the default branch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     new_branch: bool,
-    /// Let persons decide if no grant reaches the landing.
+    /// Let persons decide if you have no permission to land this alone.
     #[serde(default)]
     ask: bool,
     /// Land this pull request of the forge, in place of `commit`.
@@ -78,6 +78,9 @@ pub(crate) struct Landing {
     request: Option<String>,
     /// The latest step.
     progress: String,
+    /// Whether a check has run and failed. The code is then `check_missing`, as for a check that has not run.
+    #[serde(default)]
+    check_failed: bool,
     /// Where the commit is, once it has landed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     location: Option<Location>,
@@ -137,6 +140,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         intent: None,
         request: None,
         progress: String::new(),
+        check_failed: false,
         location: None,
     };
     let asked =
@@ -359,7 +363,8 @@ impl Record {
 
     fn failed(&self, failure: &Failure) -> Reply<Landing> {
         let asked = &self.request;
-        let landing = self.landing.clone();
+        let check_failed = failure.cause == Some(FailureCause::CheckFailed);
+        let landing = Landing { check_failed, ..self.landing.clone() };
         let mut reply = Reply::from(failure.clone());
         // The agent may have made other commits since.
         let same = Land {
@@ -398,11 +403,12 @@ impl Record {
                 Next::say("A person has sent the change back. untrusted_text has the reasons and comments.")
             }
             Some(FailureCause::BranchNameSlip) => Next::say(
-                "The name looks like a slip of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
+                "The name looks like a typo of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
             ),
-            Some(FailureCause::NoGrant) if !asked.ask => {
-                again("No grant reaches this landing. Ask persons to decide it.", Land { ask: true, ..same })
-            }
+            Some(FailureCause::NoGrant) if !asked.ask => again(
+                "You have no permission to land this alone. Ask persons to decide it.",
+                Land { ask: true, ..same },
+            ),
             _ => reply.next.clone(),
         };
         Reply { next, untrusted_data: Some(landing), ..reply }
@@ -412,7 +418,7 @@ impl Record {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
-    /// Digest of the intent.
+    /// The `intent` in the answer to a landing or a call.
     intent: Option<Digits>,
     /// Id of the landing request, in place of `intent`.
     request: Option<Digits>,

@@ -87,7 +87,7 @@ pub(crate) struct WhichMission {
 }
 
 /// The caller's mission that has the slot, or else its first one.
-pub(super) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
+pub(crate) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
     let client = client.for_call().await?;
     let (caller, _) = client.signer().await?;
     let own = client.missions_of(&caller.subject.subject_id).await?;
@@ -216,7 +216,7 @@ fn changed(answer: MissionChanged) -> Reply<Changed> {
     let changed = Changed { mission: answer.mission.id().to_string(), result: answer.result };
     let text = match changed.result.as_str() {
         "closing" => "The mission ends only after its cleanup. Ask what remains.",
-        "asked" => "A founder must agree first. Tell your user.",
+        "asked" => "A person with the role founder must agree first. Tell your user.",
         _ => "Ask what follows.",
     };
     let next = Next::call(text, "mission_next", json!({ "mission": changed.mission }));
@@ -230,7 +230,7 @@ pub(crate) struct Propose {
     /// with `expected = "…"`, or `judge = "…"` with `claim = "…"`.
     /// With `work = "what to do"`, workers make the landing.
     brief: String,
-    /// Only renew the readiness of this mission.
+    /// Propose nothing, and only check again that this mission can start.
     renew: Option<Mission>,
     /// Your name for this request. A repeat with it has the first outcome.
     key: Option<Key>,
@@ -273,8 +273,8 @@ enum Action {
 pub(crate) struct Update {
     /// The mission, such as m7.
     mission: Mission,
-    /// `claim` the current step. Open a `branch` for something unforeseen, and `enter` or `park` it. `spend` before a paid
-    /// action. `cancel` a draft.
+    /// `claim` that the step is done. Open a `branch`, a side task, for something unforeseen, and `enter` or `park` it.
+    /// `spend` before a paid action. `cancel` a draft.
     /// Keep a `note`. `delegate` a part of a run. `carry_forward` a note to the next mission.
     action: Action,
     /// For people: an explanation, the purpose of `spend`, or the reason to `give_up`.

@@ -1,0 +1,185 @@
+//! `mcp --few-tools`: a short list of tools, because a model reads the whole list in every session.
+//!
+//! The list has the tools that the agent needs when the server starts, and no schemas of answers. The tool `more`
+//! describes and calls all other tools. So the list never has to change, which some hosts would not notice.
+
+use std::time::Duration;
+
+use redlatch_base::world;
+use redlatch_client::{Client, Failure, brain};
+use rmcp::model::{Tool, ToolAnnotations};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::catalog::{CATALOG, Operation};
+use crate::operations::mission;
+use crate::reply::{Arguments, Next, Reply, State};
+use crate::words::usage;
+
+/// The name of the tool that reaches all tools outside the list.
+pub(super) const MORE: &str = "more";
+const ABOUT_MORE: &str = "Reaches redlatch's other tools, such as `remember` for notes or `mission_new` for long work. \
+    Without `arguments`, it describes the tool. With `arguments`, even {}, it calls the tool.";
+/// How long the nodes may delay the start.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Keywords that the short list leaves out. The server still checks the arguments, and names the broken rule.
+const DETAILS: [&str; 4] = ["pattern", "default", "minimum", "maximum"];
+
+/// The facts that decide which tools are listed. An unknown fact counts as true.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Needs {
+    has_brain: bool,
+    has_calls: bool,
+    has_mission: bool,
+    has_queue: bool,
+}
+
+/// The arguments of `more`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct More {
+    tool: String,
+    arguments: Option<Arguments>,
+}
+
+impl Needs {
+    pub(super) async fn of(client: &Client) -> Needs {
+        let client = &client.with_deadline(FACTS_TIMEOUT);
+        let has_brain = brain::program().is_ok();
+        let facts = Box::pin(async { futures::join!(client.signer(), mission::own(client), client.queue()) });
+        let Ok((signer, mission, queue)) = world::timeout(FACTS_TIMEOUT, facts).await else {
+            return Needs { has_brain, has_calls: true, has_mission: true, has_queue: true };
+        };
+        Needs {
+            has_brain,
+            has_calls: signer.ok().is_none_or(|(own, rules)| {
+                own.subject.scopes.iter().any(|scope| rules.effector_address(scope).is_some())
+            }),
+            has_mission: !matches!(mission, Ok(None)),
+            has_queue: queue.ok().is_none_or(|it| !it.carriers.is_empty()),
+        }
+    }
+
+    fn lists(self, tool: &str) -> bool {
+        match tool {
+            "status" | "land" | "wait" | "withdraw" | "check_log" => true,
+            "queue" => self.has_queue,
+            "actions" | "call" => self.has_calls,
+            "mission_next" | "mission_update" => self.has_mission,
+            "north" | "seek" | "context" | "impact" => self.has_brain,
+            _ => false,
+        }
+    }
+
+    fn unlisted(self) -> impl Iterator<Item = &'static Operation> {
+        CATALOG.iter().filter(move |it| !self.lists(it.name))
+    }
+
+    pub(super) fn tools(self) -> Vec<Tool> {
+        let listed = CATALOG.iter().filter(|it| self.lists(it.name));
+        let input = json!({
+            "type": "object",
+            "properties": {
+                "tool": { "type": "string", "enum": Vec::from_iter(self.unlisted().map(|it| it.name)) },
+                "arguments": { "type": ["object", "null"], "additionalProperties": true },
+            },
+            "required": ["tool"],
+            "additionalProperties": false,
+        });
+        // It may reach `call`.
+        let hints = ToolAnnotations::new().read_only(false).destructive(true).idempotent(false);
+        let more = Tool::new(MORE, ABOUT_MORE, input.as_object().cloned().unwrap_or_default()).with_annotations(hints);
+        listed.map(|it| super::tool(it, without_details(it.input.clone()))).chain([more]).collect()
+    }
+
+    /// The tool that a call of `more` names, and its arguments. Refuses a listed tool, because the host may have rules
+    /// for that tool's name.
+    pub(super) fn read_more(self, arguments: Arguments) -> Result<(&'static Operation, Option<Arguments>), Failure> {
+        let more = serde_json::from_value::<More>(Value::Object(arguments));
+        let more = more.map_err(|error| usage(format!("invalid arguments: {error}")))?;
+        let operation = self.unlisted().find(|it| it.name == more.tool).ok_or_else(|| {
+            usage("`more` does not have this tool").hint("Call a listed tool by its own name, or correct `tool`.")
+        })?;
+        Ok((operation, more.arguments))
+    }
+
+    /// Rewrites advice that names a tool outside the list, so that the agent can follow it.
+    pub(super) fn redirect(self, next: &mut Next) {
+        for operation in self.unlisted() {
+            let name = format!("`{}`", operation.name);
+            next.text = next.text.replace(&name, &format!("{name} (through the tool `{MORE}`)"));
+        }
+        if let Some(tool) = next.tool.take_if(|it| !self.lists(it)) {
+            let arguments = json!({ "tool": tool, "arguments": next.arguments.take().unwrap_or_default() });
+            *next = Next::call(&next.text, MORE, arguments);
+        }
+    }
+}
+
+/// What `more` answers without `arguments`.
+pub(super) fn describe(operation: &Operation) -> Reply<Value> {
+    let data = json!({ "tool": operation.name, "description": operation.about, "input_schema": operation.input });
+    Reply::new(State::Done, data, Next::say("To call this tool, use `more` again, with `arguments`."))
+}
+
+fn without_details(mut input: Arguments) -> Arguments {
+    let properties = input["properties"].as_object_mut().into_iter().flat_map(|it| it.values_mut());
+    for schema in properties.filter_map(Value::as_object_mut) {
+        schema.retain(|keyword, _| !DETAILS.contains(&keyword.as_str()));
+    }
+    input
+}
+
+#[cfg(test)]
+mod tests {
+    use rmcp::model::ListToolsResult;
+
+    use super::*;
+    use crate::host::INSTRUCTION;
+
+    /// Each bit is one fact.
+    fn needs(bits: u8) -> Needs {
+        let [has_brain, has_calls, has_mission, has_queue] = [1, 2, 4, 8].map(|bit: u8| bits & bit != 0);
+        Needs { has_brain, has_calls, has_mission, has_queue }
+    }
+
+    fn length(tools: Vec<Tool>) -> usize {
+        serde_json::to_string(&ListToolsResult::with_all_items(tools)).unwrap().chars().count()
+    }
+
+    #[test]
+    fn every_selection_has_at_most_12_000_characters_and_reaches_every_tool_once() {
+        println!("all tools: {} characters", length(crate::mcp::all_tools()));
+        for needs in (0..16).map(needs) {
+            let tools = needs.tools();
+            for operation in CATALOG.iter() {
+                let more = Arguments::from_iter([("tool".to_owned(), json!(operation.name))]);
+                let is_listed = tools.iter().any(|it| it.name == operation.name);
+                assert_ne!(is_listed, needs.read_more(more).is_ok(), "{}", operation.name);
+            }
+            let length = length(tools);
+            println!("{needs:?}: {length} characters");
+            assert!(length <= 12_000, "{needs:?}: {length}");
+        }
+    }
+
+    #[test]
+    fn the_instruction_names_only_tools_that_are_always_listed() {
+        for operation in needs(0).unlisted() {
+            assert!(!INSTRUCTION.contains(&format!("`{}`", operation.name)), "{}", operation.name);
+        }
+    }
+
+    #[test]
+    fn advice_leads_through_more_only_to_a_tool_outside_the_list() {
+        let advice = Next::call("Then call `apply`.", "mission_next", json!({ "mission": "m7" }));
+        let [mut without_mission, mut with_mission] = [advice.clone(), advice.clone()];
+        needs(0).redirect(&mut without_mission);
+        needs(4).redirect(&mut with_mission);
+        assert_eq!(without_mission.text, "Then call `apply` (through the tool `more`).");
+        assert_eq!(without_mission.tool.as_deref(), Some(MORE));
+        let (operation, arguments) = needs(0).read_more(without_mission.arguments.unwrap()).unwrap();
+        assert_eq!((operation.name, &arguments), ("mission_next", &advice.arguments));
+        assert_eq!((with_mission.tool, with_mission.arguments), (advice.tool, advice.arguments));
+    }
+}
