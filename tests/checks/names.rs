@@ -20,6 +20,8 @@ fn text(value: &Value) -> &str {
 pub(super) fn commands_find_the_organism_of_the_clone(clone: &Checkout) {
     std::fs::create_dir(clone.folder.join("empty")).expect("writable");
     Answer::of(&mut plain(clone, "empty", "intent list")).assert_exit(0, &[]);
+    clone.git("clone -q --template= ../organism/repositories/demo.git ../second-clone");
+    Answer::of(&mut plain(clone, "../second-clone", "intent list")).assert_exit(0, &[]);
     Answer::of(&mut plain(clone, ".", "--dir /nowhere intent list")).assert_exit(USAGE, &["/nowhere"]);
     for variable in ["REDLATCH_DIR", "REDLATCH_CONFIG"] {
         Answer::of(plain(clone, ".", "intent list").env(variable, "/nowhere")).assert_exit(USAGE, &["/nowhere"]);
@@ -57,7 +59,7 @@ pub(super) fn a_new_agent_finds_the_gated_copy_and_learns_that_it_has_no_grant(c
 
 /// The clone has a commit with the title `sam` that has not landed on `topic`.
 pub(super) fn an_attached_agent_lands_under_its_own_name(clone: &Checkout) {
-    Answer::of(&mut plain(clone, ".", "attach cursor")).assert_exit(0, &["admitting the agent cursor"]);
+    Answer::of(&mut plain(clone, ".", "attach cursor")).assert_exit(0, &["naming this agent cursor"]);
     let servers = std::fs::read_to_string(clone.folder.join(".cursor/mcp.json")).expect("written");
     assert!(servers.contains("--as") && servers.contains(r#""cursor""#), "{servers}");
     clone.json("cursor", "land --ref topic");

@@ -39,7 +39,11 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     let folder = StateFolder::new("setup");
     let clone = project(&folder);
     let options = ["--repo", ".", "--check", "sh check.sh", "--setup", SETUP];
-    let first = dev(&clone, &options, &["setup, with the network", "and fails if the source files are broken"]);
+    let first = dev(
+        &clone,
+        &options,
+        &["setup, with the network", "the setup runs first", "and fails if the source files are broken"],
+    );
     let land = |file: &str, text: &str, setup: &str| {
         clone.commit(file, text);
         clone.run("land").assert_exit(0, &[setup]);
@@ -88,8 +92,11 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     clone.run("land").assert_exit(REFUSED, &["its base fails too", "fails without your change"]);
     stop(running);
 
-    let running =
-        dev(&clone, &["--check", "ls", "--network"], &["check, with the network: ls", "does not test the commit"]);
+    for device in ["laptop", "phone"] {
+        clone.run(&format!("authenticator --person anna --out ../{device}")).assert_exit(0, &[]);
+    }
+    let options = ["--check", "ls", "--network", "--person-key", "../laptop.key"];
+    let running = dev(&clone, &options, &["check, with the network: ls", "does not test the commit", "anna can now"]);
     warns("does not test the commit");
     stop(running);
 
@@ -114,8 +121,15 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         "echo done >result",
         "--reviewer",
         REVIEWER,
+        "--person-key",
+        "../laptop.key",
+        "--person-key",
+        "../phone.key",
     ];
     let running = dev(&clone, &options, &["check, without the network", "and fails if the source files are broken"]);
+    assert_eq!(running.0.output().matches("adding the p").count(), 1, "only the phone is new");
+    let rules = clone.json("anna", "governance");
+    assert_eq!(rules["human_keys"].as_array().expect("a list").iter().filter(|it| it["person"] == "anna").count(), 2);
     warns("passes on main");
     assert!(clone.run("status").out.contains("but no test has reported a result"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";

@@ -58,7 +58,7 @@ export CHECK='PYTHONPATH=src python3 -m unittest'
 reviewer='echo "{\"verdict\": \"APPROVE\", \"summary\": \"The change is small and tested.\"}"'
 redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml \
     --runners 2 --reviewer "$reviewer" >../dev.log 2>&1 &
-await ../dev.log ' land'
+await ../dev.log 'ready; '
 if [ -n "${CLONE:-}" ]; then
     renewal="$(redlatch -o json propose grant renew agent --budget 500 --dataset ../dev.log --rollback-plan ../dev.log)"
     redlatch approve --yes "$(node -p "($renewal).intent")" >/dev/null 2>&1

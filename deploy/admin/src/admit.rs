@@ -30,7 +30,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, FollowUp, Reporter};
-use redlatch_types::records::{ActionPayload, AdmissionV1, OrganismKind};
+use redlatch_types::records::{ActionPayload, AdmissionV1, HumanKeyV1, OrganismKind};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Name, SubjectId};
 
@@ -81,11 +81,22 @@ pub struct Admit {
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
 pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<Admitted>, Failure> {
+    admit_with_passkeys(client, arguments, folder, Vec::new()).await
+}
+
+/// Like [`admit`]. A person of `--new` gets these passkeys, if there are any, in place of an authenticator in a file.
+pub(crate) async fn admit_with_passkeys(
+    client: &Client,
+    arguments: &Admit,
+    folder: Option<&Path>,
+    passkeys: Vec<HumanKeyV1>,
+) -> Result<Advised<Admitted>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     let (newcomer, local) = match arguments.new {
         Some(role) => {
-            let (newcomer, local) = development::enrol(folder, &client, role, &arguments.files, arguments.address)?;
+            let (newcomer, local) =
+                development::enrol(folder, &client, role, &arguments.files, arguments.address, passkeys)?;
             (newcomer, Some(local))
         }
         None => (read(&arguments.files)?, None),

@@ -1,8 +1,8 @@
 //! `redlatch dev`: runs all processes of a development organism until it is stopped.
 //!
-//! Each process has its own keys and state. This command starts them, prints their addresses, writes their logs and
-//! stops them. If one process ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of
-//! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
+//! Each process has its own keys and state. This command starts them, writes their logs and stops them. If one process
+//! ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of them. Closing only standard
+//! output stops nothing, so a script can read the addresses from the JSON answer and let the processes run.
 
 mod agents;
 mod brain;
@@ -13,6 +13,7 @@ mod ecosystem;
 mod grow;
 mod guests;
 mod kinds;
+mod persons;
 mod process;
 mod processes;
 mod project;
@@ -32,11 +33,10 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{self, Running};
-use redlatch_client::propose::Check;
+use redlatch_client::propose::{Check, key_record};
 use redlatch_client::recorded::is_configured_by_variable;
 use redlatch_client::{Failure, environment};
-use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{Common, Done, output};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::found::configs::EFFECTOR_FILE;
@@ -95,6 +95,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         arguments.actions.as_deref().map(|it| it.canonicalize().map_err(FileError::io("read", it))).transpose()?;
     let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
     let crew = arguments.crew.members(folder, &environment::text)?;
+    let passkeys = arguments.shape.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
     let is_new = arguments.make_or_check(&crew, operator)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;
@@ -102,6 +103,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let binary = binary("redlatch-node")?;
     let mut processes = Processes::new(folder);
     processes.start()?;
+    output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
+    // Real persons approve in a console, which they open after `ready`.
+    let adds_passkeys_first = operator.client("operator").is_ok_and(|it| persons::has_stand_ins(folder, &it));
     let ready = Duration::from_secs(arguments.ready_within);
     let mut trying = pin!(trial::try_own_check(folder, operator));
     let starting = async {
@@ -111,14 +115,19 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         if crew::is_service(folder, RUNNER.role) {
             arguments.grow(is_new, &crew, &mut processes, operator).await?;
         }
+        if adds_passkeys_first {
+            persons::add(folder, &passkeys, operator).await?;
+        }
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
         // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
         let trial_result = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
         if trial_result.is_none() {
-            output::note("the trial goes on; its result follows here and in redlatch status");
+            output::note(
+                "the setup or the check is still running; you need not wait for its result, which follows here",
+            );
         }
-        let needs_dir = !arguments.record_in_clone();
-        print_running(folder, needs_dir, processes.all(), common.output).map(|_| trial_result)
+        let needs_dir = !arguments.record_in_clone(operator);
+        print_running(folder, needs_dir, processes.all(), common).map(|_| trial_result)
     };
     // `Ok(None)` if the user stops the command during the start.
     let started = tokio::select! {
@@ -129,13 +138,19 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let mut all_ended = false;
     if let Ok(Some(trial_result)) = started {
         let trials = trial::finish(folder, operator, trial_result, trying);
+        let adding = async {
+            if !adds_passkeys_first && let Err(failure) = persons::add(folder, &passkeys, operator).await {
+                output::note(&format!("warning: a passkey of --person-key is not added: {}", failure.text));
+            }
+        };
+        let background = async { futures::future::join(trials, adding).await.0 };
         let watching = watch(&mut processes.started);
         // `trials` never returns, so the result is always that of `watching`.
-        (all_ended, _) = futures::future::select(pin!(watching), pin!(trials)).await.factor_first();
+        (all_ended, _) = futures::future::select(pin!(watching), pin!(background)).await.factor_first();
     }
     output::note(&format!("stopping {} processes", processes.all().len()));
     processes.stop().await;
-    output::note("stopped");
+    output::note(&format!("stopped; the data stays in {}, and the same command starts it again", folder.display()));
     // The exit code is 1 if all processes have ended on their own, and 0 if the user has stopped the command.
     started.map(|_| u8::from(all_ended))
 }
@@ -159,7 +174,10 @@ impl DevArguments {
             let mut shape = self.shape.clone();
             shape.crew = crew::roles(crew);
             self.project.make(folder, &shape)?;
-            output::note(&format!("created a new organism in {}", folder.display()));
+            output::note(&format!(
+                "created an organism, which is one installation of redlatch, in {}",
+                folder.display()
+            ));
         } else {
             self.project.check_existing(folder, !crew.is_empty())?;
             nodes(folder)?;
@@ -168,11 +186,17 @@ impl DevArguments {
         Ok(is_new)
     }
 
-    /// Records the organism in the clone of `--repo`. Returns whether commands in the user's clone find it by that record.
-    fn record_in_clone(&self) -> bool {
+    /// Records the organism in the clone of `--repo`, and for other clones. Returns whether commands in the user's clone
+    /// find it.
+    fn record_in_clone(&self, operator: &Common) -> bool {
         let repo = self.project.repo.as_deref();
         if let Some(note) = repo.and_then(|it| record::write(it, &self.folder)) {
             output::note(&note);
+        }
+        if let Ok(client) = operator.client("operator")
+            && let Some(warning) = record::publish(&self.folder, grow::repository(&client))
+        {
+            output::note(&warning);
         }
         record::is_recorded(repo, &self.folder) && !is_configured_by_variable()
     }
@@ -249,7 +273,7 @@ async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
         std::os::unix::fs::symlink(actions, &link).map_err(FileError::io("create", &link))?;
     }
     file::create_private_folder(&credentials)?;
-    output::note(&format!("the effector reads its credentials in {}", credentials.display()));
+    output::note(&format!("put the credentials that your actions need in {}", credentials.display()));
     // The effector starts anyway, because it reads its files again at each use.
     if let Err(failure) = run_tool(folder, &["effect", "serve", "--check"]).await {
         output::note(&format!("WARNING: {}", failure.text));
@@ -308,7 +332,7 @@ async fn until_ready(processes: &mut [Process], operator: &Common, within: Durat
         let mut others: Vec<&mut Process> = processes.iter_mut().collect();
         let process = others.remove(index);
         if process.awaits_roster {
-            output::note(&format!("{} is waiting until the roster names it", process.name));
+            output::note(&format!("the new node {} waits until persons approve it", process.name));
             continue;
         }
         let name = process.name.clone();
@@ -321,7 +345,9 @@ async fn until_ready(processes: &mut [Process], operator: &Common, within: Durat
             }
             ready = process.until_ready(within.saturating_sub(started.elapsed())) => ready?,
         }
-        output::note(&format!("{} is ready", process.name));
+        if operator.verbose {
+            output::note(&format!("{} is ready", process.name));
+        }
     }
     Ok(())
 }
@@ -369,7 +395,7 @@ fn print_running(
     folder: &Path,
     needs_dir: bool,
     processes: &[Process],
-    format: Format,
+    common: &Common,
 ) -> Result<output::Reader, Failure> {
     let process_answer = |it: &Process| answer::Process {
         name: it.name.clone(),
@@ -385,7 +411,7 @@ fn print_running(
         nodes: nodes.into_iter().map(process_answer).collect(),
         parties: parties.into_iter().map(process_answer).collect(),
     };
-    output::print(format, &answer, |_| {
+    output::print(common.output, &answer, |_| {
         let rows: Vec<Vec<String>> = processes
             .iter()
             .map(|it| {
@@ -400,11 +426,12 @@ fn print_running(
                 ]
             })
             .collect();
-        let table = output::table(&["NAME", "ROLE", "PID", "LISTENS", "LOG"], &rows);
+        let headings = ["NAME", "ROLE", "PID", "LISTENS", "LOG"];
+        let table = if common.verbose { output::table(&headings, &rows) + "\n" } else { String::new() };
         let absolute = folder.canonicalize().unwrap_or(folder.to_owned());
         if processes.iter().any(|it| it.role == WORKER) {
             let next = crew::next_commands(&absolute, needs_dir);
-            return format!("{table}\nready; Ctrl-C stops all processes. In another terminal, in your clone:\n{next}");
+            return format!("{table}ready; Ctrl-C stops all processes. In another terminal, in your clone:\n{next}");
         }
         let next = if processes.iter().all(|it| it.role != RUNNER.role) {
             format!("try `redlatch --dir {} status`", folder.display())
@@ -413,7 +440,7 @@ fn print_running(
         } else {
             "commit in your clone, and run `redlatch land`".to_owned()
         };
-        format!("{table}\nready; {next}. Ctrl-C stops all processes.\n")
+        format!("{table}ready; {next}. Ctrl-C stops all processes.\n")
     })
 }
 

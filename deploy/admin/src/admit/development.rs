@@ -12,6 +12,7 @@ use redlatch_client::propose::key_record;
 use redlatch_client::{Client, Failure, authenticator};
 use redlatch_model::config::NodeConfig;
 use redlatch_types::SubjectId;
+use redlatch_types::records::HumanKeyV1;
 
 use super::change::Newcomer;
 use crate::found::configs::runner::Sandbox;
@@ -40,6 +41,7 @@ pub(super) fn enrol(
     role: PartyRole,
     names: &[PathBuf],
     host: IpAddr,
+    mut passkeys: Vec<HumanKeyV1>,
 ) -> Result<(Newcomer, LocalParty), Failure> {
     let usage = |text: &str| Failure::new(ExitCode::Usage, text);
     let organism = organism.ok_or_else(|| {
@@ -58,8 +60,7 @@ pub(super) fn enrol(
         return Err(usage(&format!("the organism has a party named {name}")).hint("choose a new name"));
     }
     let enrolment = enrol_locally(role, &name, &folder, host)?;
-    let mut passkeys = Vec::new();
-    if role == PartyRole::Person {
+    if role == PartyRole::Person && passkeys.is_empty() {
         let secret = folder.join(authenticator::FILE);
         let person = name.parse().map_err(|_| usage("the name is invalid"))?;
         if !secret.exists() {
@@ -118,7 +119,7 @@ impl LocalParty {
     }
 
     fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
-        let has_authenticator = party.role == PartyRole::Person;
+        let has_authenticator = self.folder.join(authenticator::FILE).exists();
         let runner = self.first_runner()?;
         Ok(HostSettings {
             data: if party.role.has_seat() { "./data" } else { "./state" }.into(),

@@ -47,14 +47,14 @@ pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Fa
         Ok(ready) => ready,
         Err(failure) if common.subject.is_none() => {
             output::note(&format!(
-                "warning: this agent shares the name `{FIRST_AGENT}`, because {name} cannot be admitted now: {}",
+                "warning: this agent shares the name `{FIRST_AGENT}`, because {name} cannot be added now: {}",
                 failure.text
             ));
             return Ok(common.clone());
         }
         Err(failure) => return Err(failure),
     };
-    output::note(&format!("admitting the agent {name}; for a second one of its kind, add --as NAME"));
+    output::note(&format!("naming this agent {name}, so that you can stop it alone; --as NAME chooses another name"));
     file::create_private_folder(&folder.join(ATTACHED))?;
     file::replace_file(&record, b"", Access::Public)?;
     let scopes = enrolled(&rules, FIRST_AGENT).into_iter().flat_map(|it| &it.scopes);
@@ -64,7 +64,7 @@ pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Fa
     copy_addresses(folder, name)?;
     if rules.evidence_rule().is_some() {
         output::note(&format!(
-            "persons decide the landings of {name} until it has earned a grant: see redlatch autonomy"
+            "a person must approve each landing of {name} until it has earned the right to land alone: see redlatch autonomy"
         ));
     } else {
         copy_grant(folder, &client, name).await?;

@@ -35,7 +35,9 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
     for repository in repositories.iter().filter(|it| rules.constitution.served_in(it).is_none()) {
         let change = Change::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
         grow::apply(folder, operator, &change).await?;
-        output::note(&format!("the brain serves all paths of {repository}; redlatch propose brain changes that"));
+        output::note(&format!(
+            "agents may ask the brain about every file of {repository}; redlatch propose brain limits that"
+        ));
     }
     Ok(())
 }

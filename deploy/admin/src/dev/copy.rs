@@ -113,7 +113,7 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
         Failure::new(ExitCode::Usage, text).hint("switch to that branch, or run git remote set-head origin --auto")
     })?;
     notes.push(format!(
-        "the default branch is {} ({reason}); landings go to the gated copy {}",
+        "the default branch is {} ({reason}); commits land in a protected copy of your repository: {}",
         branch.trim_start_matches("refs/heads/"),
         gated.display()
     ));

@@ -163,7 +163,7 @@ pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failu
 pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Common) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for member in members.iter().filter(|it| !is_service(organism, &it.name)) {
-        output::note(&format!("admitting {}", member.name));
+        output::note(&format!("adding {}", member.name));
         member.admit(organism, operator).await?;
         let load = |name: &str| Sources::none().file(organism.join("clients").join(name).join("client.toml"));
         let own: ClientConfig = config::load(&load(&member.name))?;
@@ -196,7 +196,7 @@ impl Member {
         }
         if rules.evidence_rule().is_some() {
             output::note(&format!(
-                "persons decide the landings of {} until it has earned its tier: see redlatch autonomy",
+                "a person must approve each landing of {} until it has earned the right to land alone: see redlatch autonomy",
                 self.name
             ));
             return Ok(());

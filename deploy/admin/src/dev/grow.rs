@@ -29,20 +29,17 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
     let genesis = operator.client("operator")?.genesis;
     let is_given = |id| operator.command_line.has(id);
     let mut places = genesis.subjects.iter().flat_map(|it| &it.scopes);
-    let keys = shape.person_keys.iter().map(|it| redlatch_client::propose::key_record(it));
-    let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let differences = [
         ("--nodes", is_given("nodes") && nodes(folder)?.len() != usize::from(shape.nodes)),
         ("--name", is_given("name") && genesis.organism_name != shape.name),
         ("--repository", is_given("repository") && places.all(|it| *it != shape.repository)),
-        ("--person-key", keys.iter().any(|key| genesis.human_keys.iter().all(|it| it.public_key != key.public_key))),
     ];
     match differences.into_iter().find(|(_, differs)| *differs) {
         Some((option, _)) => Err(Failure::new(
             ExitCode::Usage,
             format!("the organism in {} is made with another {option}", folder.display()),
         )
-        .hint("leave that option out, or choose an empty folder; redlatch admit --new adds nodes and persons")),
+        .hint("leave that option out, or choose an empty folder; redlatch admit --new adds nodes")),
         None => Ok(()),
     }
 }
@@ -52,7 +49,7 @@ pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest)
     let persons = approvers::in_folder(folder, client);
     let rules = client.in_force().await?;
     if persons.is_empty() {
-        output::note(&format!("this change waits for persons, who approve {intent} in their console"));
+        output::note(&format!("a person must approve this change in their console: {intent}"));
         return Ok(());
     }
     let persons = Vec::from_iter(&persons);

@@ -30,7 +30,7 @@ pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failur
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };
         grow::apply(folder, operator, &Change::Forge(others)).await?;
         output::note(
-            "the comment /land on a pull request asks persons for its landing; see redlatch propose forge --help",
+            "comment /land on a pull request to land it after a person has approved; see redlatch propose forge --help",
         );
     }
     Ok(())

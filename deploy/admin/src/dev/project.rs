@@ -16,6 +16,7 @@ use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
 use super::kinds::names;
+use super::record::is_recorded;
 use super::survey::Survey;
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
@@ -31,7 +32,7 @@ const REPO_FILE: &str = "made-for";
 /// The user's repository, and its check. On an organism that exists, each option changes it or is refused.
 #[derive(Args)]
 pub(super) struct Project {
-    /// Make the organism for a gated copy of this repository, and start a runner for it.
+    /// Make the organism for a protected copy of this repository, and start a runner for it.
     #[arg(long, value_name = "PATH_OR_URL")]
     pub(super) repo: Option<String>,
     /// The command that every landing must pass, such as "make test". Default: the usual one for the project's files.
@@ -326,7 +327,7 @@ pub(crate) fn made_for(organism: &Path) -> Option<String> {
 
 fn is_made_for(organism: &Path, repo: &str) -> bool {
     if let Some(first) = made_for(organism) {
-        return identity(repo) == first;
+        return identity(repo) == first || is_recorded(Some(repo), organism);
     }
     // Without that file, the gated copy must have the first commit of the clone.
     let Ok(root) = Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"]) else {

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use redlatch_client::escape;
 use redlatch_client::git::Git;
-use redlatch_client::recorded::CloneRecord;
+use redlatch_client::recorded::{CloneRecord, KnownOrganisms};
+
+use super::project::made_for;
 
 /// The clone that `--repo` names. `None` for a URL and for a bare repository.
 fn clone_of(repo: &str) -> Option<CloneRecord> {
@@ -15,7 +17,7 @@ fn clone_of(repo: &str) -> Option<CloneRecord> {
 /// Records the organism in the clone that `--repo` names. Returns what the user should know about that. A clone that
 /// cannot be written is no reason to stop the organism.
 pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
-    let clone = clone_of(repo).filter(|it| !records(it, organism))?;
+    let clone = clone_of(repo).filter(|it| it.folder().is_none() || !records(it, organism))?;
     let earlier = clone.folder();
     if let Err(failure) = clone.write(organism) {
         let cause = escape::line(&failure.text);
@@ -30,7 +32,14 @@ pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
     }
 }
 
-/// Whether the clone of `--repo`, or else the current clone, records this organism.
+/// Lets other clones find the organism, whose repository has this name. Returns a warning if that fails.
+pub(super) fn publish(organism: &Path, repository: &str) -> Option<String> {
+    let copy = organism.join(format!("repositories/{repository}.git"));
+    let failure = KnownOrganisms::of_account()?.add(organism, &made_for(organism)?, &copy).err()?;
+    Some(format!("warning: commands in other clones of your repository need --dir: {}", escape::line(&failure.text)))
+}
+
+/// Whether the clone of `--repo`, or else the current clone, finds this organism.
 pub(super) fn is_recorded(repo: Option<&str>, organism: &Path) -> bool {
     clone_of(repo.unwrap_or(".")).is_some_and(|it| records(&it, organism))
 }

@@ -31,7 +31,11 @@ const RUNNER_FILE: &str = "clients/runner/runner.toml";
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or if the sandbox does not work.
 pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) -> Result<Trial, Failure> {
-    output::note("trying the check on the default branch, and on a copy with broken source files");
+    output::note("trying the check: it must pass on the default branch, and fail if the source files are broken");
+    let setup = Check::of(check).setup;
+    if !setup.is_empty() {
+        output::note(&format!("the setup runs first, and can take minutes: {}", escape::line(&setup)));
+    }
     let work = tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
     let name = check.repository.as_str();
     let rules = client.for_call().await?.in_force().await?;
@@ -87,8 +91,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     } else {
         "weakens the tests, or changes how they run"
     };
-    output::note(&format!("persons decide a landing that {what}: redlatch constitution lists the paths"));
-    output::note(&format!("protection: {}", check.options().protection.meaning()));
+    output::note(&format!("a person must approve a commit that {what}; redlatch constitution lists those files"));
     Ok(())
 }
 

@@ -44,8 +44,7 @@ use party::identity;
 pub use shape::{HostOf, Shape};
 
 /// What people must know about a development organism.
-pub const WARNING: &str = "WARNING: this is a DEVELOPMENT organism. All its keys are on this disk, including those of the\n         \
-    witnesses. Do not protect anything real with it.";
+pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its secret keys in one folder. Do not protect anything real with it.";
 
 /// Creates a development organism.
 ///

@@ -1,7 +1,9 @@
 //! The development organism that `redlatch dev` has recorded in a clone.
 //!
 //! The record is two keys in the clone's local git configuration. Git never copies that file, so a cloned repository
-//! cannot name an organism. Linked worktrees share it.
+//! cannot name an organism. Linked worktrees share it. A clone without a record asks the account's [`KnownOrganisms`].
+
+mod known;
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -13,6 +15,8 @@ use redlatch_base::{config, file};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::{environment, escape};
+
+pub use known::KnownOrganisms;
 
 /// The key for the absolute path of the organism's folder.
 const FOLDER_KEY: &str = "redlatch.dir";
@@ -46,12 +50,20 @@ impl CloneRecord {
         folder_in(&self.settings())
     }
 
-    /// The folder of the recorded organism. `None` if the clone records no organism.
+    /// The folder of the recorded organism, or else that of the organism for the clone's `origin`.
     ///
     /// # Errors
-    /// [`Failure`] if the folder has no organism any more, or has another organism.
+    /// [`Failure`] if the recorded folder has no organism any more, or has another organism. Also if the origin has several.
     pub fn organism(&self) -> Option<Result<PathBuf, Failure>> {
+        self.organism_among(KnownOrganisms::of_account().as_ref())
+    }
+
+    fn organism_among(&self, known: Option<&KnownOrganisms>) -> Option<Result<PathBuf, Failure>> {
         let settings = self.settings();
+        if value_in(&settings, FOLDER_KEY).is_none() {
+            let origin = std::str::from_utf8(value_in(&settings, "remote.origin.url")?).ok()?;
+            return known?.find(&self.0, origin);
+        }
         let folder = folder_in(&settings)?;
         let flaw = match file::digest_file(&folder.join(GENESIS_FILE)) {
             Ok(genesis) if value_in(&settings, GENESIS_KEY) == Some(genesis.to_string().as_bytes()) => {
@@ -77,9 +89,10 @@ impl CloneRecord {
         Ok(())
     }
 
-    /// Both settings, from one call of git. Each is its key, a line feed, its value and a zero byte.
+    /// The record and the origin, from one call of git. Each is its key, a line feed, its value and a zero byte.
     fn settings(&self) -> Vec<u8> {
-        let list = ["config", "--local", "--no-includes", "--null", "--get-regexp", r"^redlatch\."];
+        let list =
+            ["config", "--local", "--no-includes", "--null", "--get-regexp", r"^redlatch\.|^remote\.origin\.url$"];
         self.0.run(&list).unwrap_or_default()
     }
 }
@@ -96,6 +109,7 @@ fn folder_in(settings: &[u8]) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
 
@@ -121,7 +135,7 @@ mod tests {
 
         fn found(&self, name: &str, genesis: &str) -> PathBuf {
             let folder = self.root.join(name);
-            fs::create_dir_all(&folder).expect("writable");
+            file::create_private_folder(&folder).expect("writable");
             fs::write(folder.join(GENESIS_FILE), genesis).expect("writable");
             folder
         }
@@ -131,8 +145,64 @@ mod tests {
         }
 
         fn organism_from(&self, folder: &str) -> Option<Result<PathBuf, Failure>> {
-            CloneRecord::around(&self.root.join(folder)).expect("a clone").organism()
+            CloneRecord::around(&self.root.join(folder)).expect("a clone").organism_among(Some(&self.known()))
         }
+
+        fn known(&self) -> KnownOrganisms {
+            KnownOrganisms(self.root.join("known"))
+        }
+
+        /// Lists an organism for `clone`, with the protected copy `NAME/copy.git`.
+        fn list(&self, name: &str) -> PathBuf {
+            let organism = self.found(name, "first");
+            self.git(&format!("clone -q --bare --template= clone {name}/copy.git"));
+            let repo = self.root.join("clone").display().to_string();
+            self.known().add(&organism, &repo, &organism.join("copy.git")).expect("listed");
+            organism
+        }
+    }
+
+    #[test]
+    fn another_clone_finds_the_organism_by_its_origin_and_its_history() {
+        let scene = Scene::new();
+        scene.git("-C clone remote add origin https://anna:secret@Example.org/team/app.git");
+        let organism = scene.list("organism");
+        scene.git("clone -q --template= clone second");
+        scene.git("clone -q --template= organism/copy.git third");
+        scene.git("-C second worktree add -q ../linked");
+        for folder in ["second", "third", "linked"] {
+            assert_eq!(scene.organism_from(folder), Some(Ok(organism.clone())), "{folder}");
+        }
+        scene.git("-C second remote set-url origin git@example.org:team/app");
+        assert_eq!(scene.organism_from("second"), Some(Ok(organism)));
+
+        scene.git("-C second remote set-url origin git@example.org:team/fork");
+        scene.git("init -q --template= unrelated");
+        scene.git("-C unrelated remote add origin ../clone");
+        scene.git("-C third config redlatch.dir none");
+        scene.git("-C clone config --remove-section redlatch");
+        for folder in ["second", "unrelated", "third", "clone"] {
+            assert_eq!(scene.organism_from(folder), None, "{folder}");
+        }
+    }
+
+    #[test]
+    fn another_clone_refuses_several_organisms_and_ignores_those_that_are_gone_or_open_to_others() {
+        let scene = Scene::new();
+        let [organism, other] = ["organism", "other"].map(|it| scene.list(it));
+        scene.git("clone -q --template= clone second");
+        let failure = scene.organism_from("second").expect("they fit").expect_err("several");
+        assert!(failure.text.ends_with(&format!("{}, {}", organism.display(), other.display())), "{failure}");
+
+        fs::remove_dir_all(other).expect("removed");
+        for folder in [organism.clone(), scene.known().0] {
+            assert_eq!(scene.organism_from("second"), Some(Ok(organism.clone())));
+            fs::set_permissions(&folder, fs::Permissions::from_mode(0o770)).expect("changed");
+            assert_eq!(scene.organism_from("second"), None);
+            fs::set_permissions(&folder, fs::Permissions::from_mode(0o700)).expect("changed");
+        }
+        scene.found("organism", "replaced");
+        assert_eq!(scene.organism_from("second"), None);
     }
 
     #[test]

@@ -24,8 +24,8 @@ pub struct Shape {
     /// Name of the repository in which the agent may land commits.
     #[arg(long, default_value = "demo")]
     pub repository: Name,
-    /// Public record of a passkey, from `redlatch console enrol`; may be repeated. The persons of these passkeys are
-    /// then the only persons of the organism.
+    /// Public record of a passkey, from `redlatch console enrol`; may be repeated. A new organism has only the persons
+    /// of these passkeys. `dev` adds them to an organism that exists.
     #[arg(long = "person-key", value_name = "FILE")]
     pub person_keys: Vec<PathBuf>,
     /// Whether agents may land below `refs/bench/` by policy, without a ballot.

@@ -1,0 +1,95 @@
+//! Adds the passkeys of `--person-key` to an organism that exists. Its persons approve each change, like any other.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use redlatch_base::world::Monotonic;
+use redlatch_client::client::time_limit;
+use redlatch_client::propose::{await_change, propose_once};
+use redlatch_client::{Client, Failure, Reporter};
+use redlatch_terminal::{Common, output};
+use redlatch_types::records::{ActionPayload, ActorKind, HumanKeyV1, KeyPayload};
+
+use super::grow;
+use crate::admit::{Admit, Options, admit_with_passkeys};
+use crate::approvers;
+use crate::found::enrolment::PartyRole;
+
+/// How long persons may take to approve one change in their console.
+const WAIT_SECONDS: u64 = 3_600;
+
+/// Whether `dev` itself can approve, because the folder has the keys of the stand-in persons.
+pub(super) fn has_stand_ins(folder: &Path, client: &Client) -> bool {
+    !approvers::in_folder(folder, client).is_empty()
+}
+
+/// Adds each passkey that the organism lacks, and its person if that person is new. A revoked passkey stays revoked.
+///
+/// # Errors
+/// [`Failure`] if the journal or a person refuses a change. A repeat continues.
+pub(super) async fn add(folder: &Path, keys: &[HumanKeyV1], operator: &Common) -> Result<(), Failure> {
+    for name in BTreeSet::from_iter(keys.iter().map(|it| it.subject_id.as_str())) {
+        let own = Vec::from_iter(keys.iter().filter(|it| it.subject_id.as_str() == name).cloned());
+        admit_person(folder, &quiet_client(operator).await?, name, &own).await?;
+        for key in own {
+            enrol_key(folder, operator, key).await?;
+        }
+    }
+    Ok(())
+}
+
+/// A client with a deadline of its own, which prints no progress.
+async fn quiet_client(operator: &Common) -> Result<Client, Failure> {
+    Ok(operator.current_client("operator").await?.with_reporter(Reporter::default()))
+}
+
+/// Admits a new person with these passkeys, or writes the files that an interrupted start has left out.
+async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanKeyV1]) -> Result<(), Failure> {
+    let rules = client.in_force().await?;
+    let own = folder.join("clients").join(name);
+    let is_unfinished = own.join("keys").exists() && !own.join("client.toml").exists();
+    match rules.subjects.iter().find(|it| it.subject_id.as_str() == name) {
+        Some(subject) if subject.actor_kind != ActorKind::Human => {
+            return Err(Failure::usage(format!("--person-key: {name} is the name of an agent or a service"))
+                .hint("create the passkey again with another --person"));
+        }
+        Some(_) if !is_unfinished => return Ok(()),
+        _ => {}
+    }
+    let approval = if has_stand_ins(folder, client) {
+        "the stand-ins approver and deputy remain persons too"
+    } else {
+        "another person must approve that in their console"
+    };
+    output::note(&format!("adding the person {name}; {approval}"));
+    let request = Admit {
+        files: vec![name.into()],
+        options: Options::default(),
+        out: None,
+        wait: WAIT_SECONDS,
+        new: Some(PartyRole::Person),
+        address: Ipv4Addr::LOCALHOST.into(),
+    };
+    admit_with_passkeys(client, &request, Some(folder), keys.to_vec()).await?;
+    output::note(&format!("{name} can now approve in a browser: redlatch --as {name} console"));
+    Ok(())
+}
+
+async fn enrol_key(folder: &Path, operator: &Common, key: HumanKeyV1) -> Result<(), Failure> {
+    let client = quiet_client(operator).await?;
+    let shown = format!("the passkey {} of {}", key.fingerprint(), key.subject_id);
+    if let Some(known) = client.in_force().await?.human_keys.iter().find(|it| it.id() == key.id()) {
+        if known.revoked_at_optional.is_some() {
+            output::note(&format!("warning: {shown} is revoked, and stays so"));
+        }
+        return Ok(());
+    }
+    output::note(&format!("adding {shown}"));
+    let intent = propose_once(&client, ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key)))).await?;
+    grow::decide(folder, &client, intent).await?;
+    if has_stand_ins(folder, &client) {
+        return Ok(());
+    }
+    await_change(&client, intent, Monotonic::now().plus(time_limit(WAIT_SECONDS))).await
+}

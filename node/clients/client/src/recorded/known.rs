@@ -1,0 +1,156 @@
+//! The development organisms of this account, so that another clone of a repository finds its organism.
+//!
+//! Each organism has one private file. A clone fits if its `origin` is an address of the organism's repository, and if
+//! it has the repository's first commit. Equal history alone is not enough, because forks and templates share theirs.
+
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::file::{self, Access, FileError};
+use redlatch_types::Digest;
+use serde::{Deserialize, Serialize};
+
+use super::GENESIS_FILE;
+use crate::failure::Failure;
+use crate::git::Git;
+use crate::{environment, escape};
+
+/// A folder that lists development organisms.
+pub struct KnownOrganisms(pub(super) PathBuf);
+
+/// What the list says about one organism.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    folder: PathBuf,
+    genesis: String,
+    /// Digests, because a URL can contain a password.
+    addresses: Vec<String>,
+    /// Absent if this machine has no copy of the repository.
+    first_commit: Option<String>,
+}
+
+impl KnownOrganisms {
+    /// The list of this account. `None` without a home folder.
+    pub fn of_account() -> Option<KnownOrganisms> {
+        let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
+        let states = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")))?;
+        Some(KnownOrganisms(states.join("redlatch/organisms")))
+    }
+
+    /// Lists an organism that is made for `repo`, a path or a URL, and has its protected copy in `copy`. Removes the
+    /// entries of organisms that are gone.
+    ///
+    /// # Errors
+    /// [`Failure`] if the list cannot be written, or if another account could change it or the organism.
+    pub fn add(&self, organism: &Path, repo: &str, copy: &Path) -> Result<(), Failure> {
+        let folder = organism.canonicalize().map_err(FileError::io("find", organism))?;
+        file::create_private_folder(&self.0)?;
+        if let Some(shared) = [&self.0, &folder].into_iter().find(|it| !is_own(it)) {
+            return Err(Failure::usage(format!("another account can write to {}", shared.display())));
+        }
+        for (path, _) in self.entries().filter(|(_, it)| !it.folder.join(GENESIS_FILE).exists()) {
+            let _ = std::fs::remove_file(path);
+        }
+        let copy = copy.canonicalize().ok();
+        let roots = ["rev-list", "-1", "--max-parents=0", "HEAD"];
+        let first_commit = copy.as_deref().and_then(|it| Git::of_directory(it).line(&roots).ok());
+        let clone = Git::in_folder(Path::new(repo));
+        // The path may hold another project by now.
+        let is_same = first_commit.as_deref().is_some_and(|it| has_commit(&clone, it));
+        let origin = clone.line(&["config", "--local", "remote.origin.url"]).ok().filter(|_| is_same);
+        let addresses = [
+            address(Path::new("."), repo),
+            origin.and_then(|it| address(Path::new(repo), &it)),
+            copy.as_deref().and_then(local_address),
+        ];
+        let path = self.0.join(Digest::of(folder.as_os_str().as_bytes()).to_string());
+        let genesis = file::digest_file(&folder.join(GENESIS_FILE))?.to_string();
+        let entry = Entry { folder, genesis, addresses: addresses.into_iter().flatten().collect(), first_commit };
+        let bytes = serde_json::to_vec(&entry).map_err(|error| Failure::usage(error.to_string()))?;
+        Ok(file::replace_file(&path, &bytes, Access::Private)?)
+    }
+
+    /// The organism of a clone with this origin. `None` if no organism fits, and a failure if several fit.
+    pub(super) fn find(&self, clone: &Git, origin: &str) -> Option<Result<PathBuf, Failure>> {
+        let wanted = address(clone.folder(), origin)?;
+        let fits = |entry: &Entry| entry.addresses.contains(&wanted) && entry.is_current() && entry.fits(clone, origin);
+        let mut folders = Vec::from_iter(self.entries().map(|(_, it)| it).filter(fits).map(|it| it.folder));
+        if folders.len() < 2 {
+            return folders.pop().map(Ok);
+        }
+        folders.sort();
+        let shown = Vec::from_iter(folders.iter().map(|it| escape::line(&it.to_string_lossy())));
+        let text = format!("this repository has several development organisms: {}", shown.join(", "));
+        Some(Err(Failure::usage(text).hint("choose one with --dir DIR, or delete the folders that you no longer need")))
+    }
+
+    /// The entries that no other account can have written, each with its file.
+    fn entries(&self) -> impl Iterator<Item = (PathBuf, Entry)> {
+        let files = std::fs::read_dir(&self.0).ok().filter(|_| is_own(&self.0));
+        let paths = files.into_iter().flatten().flatten().map(|it| it.path());
+        // A name with a dot belongs to a write that has not finished.
+        paths.filter(|it| it.extension().is_none() && is_own(it)).filter_map(|path| {
+            let entry: Entry = serde_json::from_slice(&file::read_private(&path).ok()?).ok()?;
+            Some((path, entry))
+        })
+    }
+}
+
+impl Entry {
+    /// Whether the folder still belongs to this account, and has the same organism.
+    fn is_current(&self) -> bool {
+        is_own(&self.folder)
+            && self.folder.canonicalize().is_ok_and(|it| it == self.folder)
+            && file::digest_file(&self.folder.join(GENESIS_FILE)).is_ok_and(|it| it.to_string() == self.genesis)
+    }
+
+    /// Whether a clone from one of the addresses is the same project. Paths are reused, so only a URL can do without
+    /// the first commit.
+    fn fits(&self, clone: &Git, origin: &str) -> bool {
+        let is_remote = host_and_path(origin).is_some();
+        let is_same = match &self.first_commit {
+            Some(commit) => has_commit(clone, commit) || (is_remote && clone.is_shallow()),
+            None => is_remote,
+        };
+        // The first clone has a record of its own, unless the user has removed it.
+        let common = clone.line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
+        let own = common.ok().and_then(|it| local_address(Path::new(&it)));
+        is_same && own.is_some_and(|it| !self.addresses.contains(&it))
+    }
+}
+
+/// Whether only this account can write to a file or folder. A link does not count.
+fn is_own(path: &Path) -> bool {
+    let account = rustix::process::geteuid().as_raw();
+    path.symlink_metadata().is_ok_and(|it| !it.is_symlink() && it.uid() == account && it.mode() & 0o022 == 0)
+}
+
+fn has_commit(git: &Git, id: &str) -> bool {
+    git.run(&["cat-file", "-e", id]).is_ok()
+}
+
+/// One digest for all spellings of a repository's URL or path. A relative path begins in `base`.
+fn address(base: &Path, url: &str) -> Option<String> {
+    match host_and_path(url) {
+        Some(remote) => Some(Digest::of(format!("remote {remote}").as_bytes()).to_string()),
+        None => local_address(&base.join(url.strip_prefix("file://").unwrap_or(url))),
+    }
+}
+
+fn local_address(path: &Path) -> Option<String> {
+    let real = path.canonicalize().ok()?;
+    let top = real.parent().filter(|_| real.ends_with(".git")).unwrap_or(&real);
+    Some(Digest::of(top.as_os_str().as_bytes()).to_string())
+}
+
+/// A URL without its protocol, its login and the ending `.git`. `None` for a repository on this machine.
+fn host_and_path(url: &str) -> Option<String> {
+    let (server, path) = match url.split_once("://") {
+        Some(("file", _)) => return None,
+        Some((_, rest)) => rest.split_once('/')?,
+        None => url.split_once(':').filter(|(server, _)| !server.contains('/'))?,
+    };
+    let host = server.rsplit_once('@').map_or(server, |(_, host)| host);
+    Some(format!("{}/{}", host.to_ascii_lowercase(), path.trim_matches('/').trim_end_matches(".git")))
+}
