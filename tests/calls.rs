@@ -536,7 +536,7 @@ fn a_call_that_a_backup_shows_as_committed_does_not_run_again_after_a_recovery()
     ops.kill();
     let mut dev = Process::start(&mut dev, Path::new(&ops.organism.path("dev.log")));
     eventually("the stop path works", STEP_TIMEOUT, || {
-        let status = ops.organism.tool(&["status"]);
+        let status = ops.organism.tool(&["status", "--verbose"]);
         status.out.contains("tested successfully").then_some(())
     });
     // Until the witnesses have signed the new history, both commands say that a retry is safe.

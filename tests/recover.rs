@@ -181,7 +181,7 @@ fn revoke_key_and_raise_red(organism: &mut Organism) {
 /// The RED is in force again. It ends only together with the freeze, and not by the revoked key.
 fn end_the_stop(organism: &Organism) {
     eventually("the RED is in force again", STEP_TIMEOUT, || {
-        let status = organism.tool(&["status"]);
+        let status = organism.tool(&["status", "--verbose"]);
         let shown = status.out + &status.err;
         let signs = ["1 RED is in force again", "tested successfully"];
         signs.iter().all(|it| shown.contains(it)).then_some(())

@@ -347,6 +347,10 @@ fn begin(organism: &mut Organism, page: &mut Page) {
 fn mistaken_red(organism: &mut Organism, page: &mut Page) {
     page.is_found_by(organism, "stopped");
     organism.wait_until_stops_end("a RED was raised");
+    let signs = ["everything is stopped", "I am not sure", "propose reset --cause TEXT"];
+    eventually("status names the stop and the way out", STEP_TIMEOUT, || {
+        Some(organism.tool(&["status"])).filter(|status| signs.iter().all(|it| status.out.contains(it)))
+    });
     let shown = page.types(organism, "redlatch red show");
     page.mentions("COMPLETE AT", &shown);
     page.types(organism, "redlatch propose reset");
@@ -503,7 +507,8 @@ fn lost_actuator(organism: &mut Organism, page: &mut Page) {
     assert!(waits.contains("went back in time"), "{waits}");
     page.types(organism, "systemctl restart");
     organism.supervise_until_ready(&["sentinel", "actuator"]);
-    let good = page.repeats(organism, "redlatch status", is_complete);
+    page.repeats(organism, "redlatch status", is_complete);
+    let good = organism.tool(&["status", "--verbose"]);
     assert!(good.out.contains("tested successfully"), "{good:#?}");
 }
 

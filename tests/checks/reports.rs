@@ -35,7 +35,11 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     let clone = project(&folder, RUN);
     let options = ["--repo", ".", "--check", "sh check.sh"];
     let first = dev(&clone, &options, &["2 tests passed; persons decide a landing after which one"]);
-    let status = clone.run("status").out;
+    let answers = "can land    yes, in demo\nwaiting     nothing\nstops       none\n";
+    eventually("a short status", STEP_TIMEOUT, || {
+        Some(clone.run("status").out).filter(|it| it.starts_with(answers) && !it.contains("NODE"))
+    });
+    let status = clone.run("status --verbose").out;
     assert!(status.contains("check test in demo: each test in its report must keep passing"), "{status}");
     assert!(!status.contains("WARNING: check"), "{status}");
 
@@ -53,6 +57,12 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     clone.commit("run.sh", &RUN.replace("printf 'not '", "true"));
     assert!(shown_to_persons(&clone).contains("this check starts run.sh, and has not passed with the base's version"));
     stop(first);
+    let since = std::time::Instant::now();
+    let ended = "this development organism is not running: start it with redlatch dev";
+    clone.run("--deadline 600 land").assert_exit(UNAVAILABLE, &[ended]);
+    let status = clone.run("--deadline 600 status");
+    assert!(status.code == Some(1) && status.out.starts_with(&format!("can land    no, {ended}")), "{status:#?}");
+    assert!(since.elapsed().as_secs() < 60, "no command may wait for its deadline");
 
     // A new runner process finds the report of that landing in the repository.
     let again = dev(&clone, &options, &[]);

@@ -63,7 +63,7 @@ grows() {
     same "$(on ci 'cd /etc/redlatch && echo *@*')" 'node@n1 sentinel@sentinel verifier@v1' 'the keys on the first server'
     same "$(on n2 'ps -eo user:40' | grep ^redlatch | sort -u | xargs)" \
         'redlatch-node-n2 redlatch-verifier-v2 redlatch-verifier-v4' 'the accounts on B'
-    expect 0 'n2.example.com runs node/n2, verifier/v2, verifier/v4' olga status
+    expect 0 'n2.example.com runs node/n2, verifier/v2, verifier/v4' olga status --verbose
     grep -q n2.example.com:7401 answer || fail 'status shows the old address of n2'
     ! grep -q 'one server' answer || fail 'status still says "one server"'
     expect 3 'has grown' server found

@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_base::world;
 use redlatch_client::answer::{AskedVerifier, Certificate, Effect, Node, Pinned, State, Status};
-use redlatch_client::{Client, escape};
+use redlatch_client::status::Overview;
+use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::output::{self, Format, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{HOUR_MS, PROOF_LEVEL};
@@ -33,11 +34,11 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
         return tokio::select! {
             biased;
             () = world::stop_signal() => Ok(0),
-            done = watch(&client, common.output) => done,
+            done = watch(&client, common) => done,
         };
     }
-    let report = client.status().await?;
-    common.print(&report, text)?;
+    let (report, text) = fetch(&client, common).await?;
+    common.print(&report, |_| text)?;
     Ok(match report.state {
         State::Green => EXIT_GREEN,
         State::Unavailable => EXIT_ERROR,
@@ -46,26 +47,75 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
 }
 
 /// Shows one answer after the other, until the reader is gone. On a terminal each one replaces the previous one.
-async fn watch(client: &Client, format: Format) -> Done {
+async fn watch(client: &Client, common: &Common) -> Done {
     loop {
-        let report = client.status().await?;
-        if format == Format::Table && stdout().is_terminal() {
+        let (report, text) = fetch(client, common).await?;
+        if common.output == Format::Table && stdout().is_terminal() {
             output::write_text(CLEAR_SCREEN)?;
         }
-        let dated = |it: &Status| format!("{}\n{}\n", output::time(world::now_unix_ms()), text(it));
-        if output::print(format, &report, dated)? == Reader::Gone {
+        let dated = format!("{}\n{text}\n", output::time(world::now_unix_ms()));
+        if output::print(common.output, &report, |_| dated)? == Reader::Gone {
             return Ok(0);
         }
         world::sleep(WATCH_PAUSE).await;
     }
 }
 
-fn text(report: &Status) -> String {
-    let mut text = summary(report);
-    text.push('\n');
-    text.push_str(&nodes_table(&report.nodes));
-    text.push('\n');
-    text.push_str(&pins_text(&report.parties));
+/// The status, and its text for people. JSON needs no text, and so no further calls.
+async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Failure> {
+    if common.output == Format::Json {
+        return Ok((client.status().await?, String::new()));
+    }
+    let overview = client.overview().await?;
+    let text = text(&overview, common);
+    Ok((overview.status, text))
+}
+
+/// The three answers, the details if they matter, and the warnings.
+fn text(overview: &Overview, common: &Common) -> String {
+    let report = &overview.status;
+    let lists = labelled("waiting", &overview.waiting) + &labelled("stops", &overview.stops);
+    let commands = ["approve", "intent", "mission", "propose", "queue", "red"];
+    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, &commands);
+    if overview.has_dev_ended && !common.verbose {
+        return text;
+    }
+    if common.verbose || needs_details(report) {
+        text += &format!("\n{}\n{}\n{}", summary(report), nodes_table(&report.nodes), pins_text(&report.parties));
+    } else {
+        text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind(report))]);
+        text += &labelled("state", &[report.state.word().to_owned()]);
+        text += &verifiers_text(&report.verifiers);
+        text += &certificates_text(&report.certificates);
+    }
+    text + &warnings(report, common.verbose)
+}
+
+/// Puts the label beside the first line.
+fn labelled(label: &str, lines: &[String]) -> String {
+    let labels = std::iter::once(label).chain(std::iter::repeat(""));
+    String::from_iter(labels.zip(lines).map(|(label, line)| format!("{label:<12}{line}\n")))
+}
+
+/// Whether anything is wrong apart from a stop, which its answer explains.
+fn needs_details(report: &Status) -> bool {
+    report.problems.iter().any(|it| it.effect != Effect::Stopped)
+        || report.nodes.iter().any(|it| it.unreachable.is_some() || !notes(it).is_empty())
+        || report.parties.iter().any(|it| it.as_pinned == Some(false))
+}
+
+fn kind(report: &Status) -> &'static str {
+    if report.development {
+        " (development)"
+    } else if report.one_server {
+        " (one server)"
+    } else {
+        ""
+    }
+}
+
+fn warnings(report: &Status, is_verbose: bool) -> String {
+    let mut text = String::new();
     for it in &report.unlisted_builds {
         let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
         let list = if matches!(it.role.as_str(), "node" | "verifier") { it.role.as_str() } else { "service" };
@@ -91,8 +141,12 @@ fn text(report: &Status) -> String {
             "{name} has no named check, so any command counts there: see redlatch propose check --help\n"
         ));
     }
-    text.extend(report.protections.iter().map(|it| format!("{}\n", escape::line(it))));
-    for hint in &report.hints {
+    if is_verbose {
+        text.extend(report.protections.iter().map(|it| format!("{}\n", escape::line(it))));
+    }
+    // The first answer already has each outage.
+    let is_outage = |line: &str| report.problems.iter().any(|it| line == format!("{}. {}", it.text, it.next));
+    for hint in report.hints.iter().filter(|it| !is_outage(it)) {
         let start = if hint.starts_with("WARNING") { "" } else { "hint: " };
         text.push_str(&format!("{start}{}\n", escape::line(hint)));
     }
@@ -101,19 +155,12 @@ fn text(report: &Status) -> String {
 
 /// Everything that concerns the whole organism.
 fn summary(report: &Status) -> String {
-    let kind = if report.development {
-        " (development)"
-    } else if report.one_server {
-        " (one server)"
-    } else {
-        ""
-    };
     let history = match report.begun_by {
         None => report.history.to_string(),
         Some(act) => format!("{}, begun by act {act} of the root", report.history),
     };
     let mut pairs = vec![
-        ("organism", format!("{} {}{kind}", report.organism_name, report.organism)),
+        ("organism", format!("{} {}{}", report.organism_name, report.organism, kind(report))),
         ("state", report.state.word().to_owned()),
         ("history", history),
     ];
@@ -126,7 +173,7 @@ fn summary(report: &Status) -> String {
         pairs.push(("backup", format!("{} h ago, says {}", age.0 / HOUR_MS, escape::value(party))));
     }
     let mut text = output::lines(&pairs);
-    // An outage is shown as a hint.
+    // The first answer already has each outage.
     let problems = report.problems.iter();
     for it in problems.filter(|it| it.effect != Effect::Unavailable) {
         let line = escape::line(&it.text);
@@ -211,6 +258,24 @@ fn row(node: &Node) -> Vec<String> {
         row.push(note);
         return row;
     }
+    vec![
+        node.name.clone(),
+        node.address.clone(),
+        node.role.clone(),
+        node.term.to_string(),
+        node.applied.to_string(),
+        node.tree_size.to_string(),
+        node.cosigned_size.to_string(),
+        node.witnessed_size.to_string(),
+        state(node),
+        output::time(node.state_time_ms.0),
+        if node.clock_fit { "fit" } else { "unfit" }.to_owned(),
+        notes(node).join("; "),
+    ]
+}
+
+/// What is unusual about a node that answers.
+fn notes(node: &Node) -> Vec<String> {
     let mut notes = Vec::new();
     if node.earlier_history {
         notes.push("missed a recovery: run redlatch restore on its host".to_owned());
@@ -236,20 +301,7 @@ fn row(node: &Node) -> Vec<String> {
     if !node.disk.is_empty() {
         notes.push(node.disk.clone());
     }
-    vec![
-        node.name.clone(),
-        node.address.clone(),
-        node.role.clone(),
-        node.term.to_string(),
-        node.applied.to_string(),
-        node.tree_size.to_string(),
-        node.cosigned_size.to_string(),
-        node.witnessed_size.to_string(),
-        state(node),
-        output::time(node.state_time_ms.0),
-        if node.clock_fit { "fit" } else { "unfit" }.to_owned(),
-        notes.join("; "),
-    ]
+    notes
 }
 
 /// The first digits of the state digest, and its number of leaves. Only digests of the same size can be compared.
@@ -306,6 +358,28 @@ fn certificates_text(certificates: &[Certificate]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shows_the_tables_only_for_a_problem_or_on_request() {
+        let shown = |clock_fit: bool, verbose: bool| {
+            let nodes = vec![Node { clock_fit, ..Node::default() }];
+            let hints = vec!["make a backup".to_owned()];
+            let overview = Overview {
+                status: Status { state: State::Green, nodes, hints, ..Status::default() },
+                landing: vec!["yes, in app".to_owned()],
+                waiting: vec!["nothing".to_owned()],
+                stops: vec!["none".to_owned()],
+                has_dev_ended: false,
+            };
+            text(&overview, &Common { verbose, ..Common::of_folder(std::path::Path::new("organism")) })
+        };
+        for (text, has_tables) in [(shown(true, false), false), (shown(false, false), true), (shown(true, true), true)]
+        {
+            assert!(text.starts_with("can land    yes, in app\nwaiting     nothing\nstops       none\n"), "{text}");
+            assert!(text.ends_with("hint: make a backup\n"), "{text}");
+            assert_eq!(text.contains("NODE"), has_tables, "{text}");
+        }
+    }
 
     #[test]
     fn shows_only_the_verifier_that_does_not_answer() {

@@ -8,7 +8,7 @@ pub(crate) mod unmatched;
 
 use std::path::Path;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -49,6 +49,12 @@ const NOTICE_DELAY: Duration = Duration::from_secs(3);
 /// The deadline of a call, unless the caller sets another one.
 pub const DEADLINE: Duration = Duration::from_secs(15);
 
+/// How long the first call waits for a `redlatch dev` that is starting, and has not locked its folder yet.
+const DEV_START_WAIT: Duration = Duration::from_millis(300);
+
+/// The deadline of a call after `redlatch dev` has ended. The call runs anyway, because it may need no node.
+const DEV_ENDED_DEADLINE: Duration = Duration::from_millis(200);
+
 /// How often a command is signed and sent at most, if the journal refuses it as expired.
 const STAMPS_MAX: usize = 3;
 
@@ -79,6 +85,8 @@ pub struct Client {
     ingress: Ingress,
     /// Total time that the nodes may take for all answers.
     deadline: Duration,
+    /// Set by [`Client::without_waiting_for_ended_dev`], until any clone sees that the organism runs.
+    dev_has_ended: Arc<AtomicBool>,
     /// Time that they have taken so far, in microseconds.
     spent: AtomicU64,
     /// Other digests that an earlier attempt of a request may have stored.
@@ -115,6 +123,7 @@ impl Clone for Client {
             reporter: self.reporter.clone(),
             ingress: self.ingress,
             deadline: self.deadline,
+            dev_has_ended: Arc::clone(&self.dev_has_ended),
             spent: AtomicU64::new(0),
             older_digests: self.older_digests.clone(),
             sent: Mutex::default(),
@@ -171,6 +180,7 @@ impl Client {
             reporter: Reporter::default(),
             ingress: Ingress::Cli,
             deadline: DEADLINE,
+            dev_has_ended: Arc::default(),
             spent: AtomicU64::new(0),
             older_digests: Vec::new(),
             sent: Mutex::default(),
@@ -182,6 +192,26 @@ impl Client {
     pub fn with_deadline(&self, deadline: Duration) -> Client {
         let deadline = deadline.min(TIME_LIMIT_MAX);
         Client { deadline, ..self.clone() }
+    }
+
+    /// A client with the same connections. If `redlatch dev` has ended, its calls give up within a second, until the
+    /// organism runs again. [`Client::raise_red`] keeps the whole deadline.
+    #[must_use]
+    pub fn without_waiting_for_ended_dev(&self) -> Client {
+        Client { dev_has_ended: Arc::new(self.config.has_dev_ended().into()), ..self.clone() }
+    }
+
+    /// A client with the same connections, whose calls wait for the deadline even if `redlatch dev` has ended.
+    pub(crate) fn with_whole_deadline(&self) -> Client {
+        Client { dev_has_ended: Arc::default(), ..self.clone() }
+    }
+
+    /// Whether calls give up early, because `redlatch dev` has ended and nothing has started since.
+    pub(crate) fn has_dev_ended(&self) -> bool {
+        if self.dev_has_ended.load(Ordering::Relaxed) && !self.config.has_dev_ended() {
+            self.dev_has_ended.store(false, Ordering::Relaxed);
+        }
+        self.dev_has_ended.load(Ordering::Relaxed)
     }
 
     /// A client with the same connections, whose calls report their progress.
@@ -214,6 +244,9 @@ impl Client {
     async fn with_rosters_within(&self, age_max: Duration) -> Result<Client, Failure> {
         let mut client = self.clone();
         let followed = locked(&self.followed).clone();
+        if followed.is_none() && self.has_dev_ended() {
+            world::sleep(DEV_START_WAIT).await;
+        }
         if let Some(Followed { at, rosters, nodes }) = followed {
             client.rosters = rosters;
             client.nodes = nodes;
@@ -258,13 +291,13 @@ impl Client {
 
     /// Total time that the nodes may take for all answers.
     pub fn deadline(&self) -> Duration {
-        self.deadline
+        if self.has_dev_ended() { self.deadline.min(DEV_ENDED_DEADLINE) } else { self.deadline }
     }
 
     /// The part of the deadline that is not used up yet.
     pub fn left(&self) -> Duration {
         let spent = Duration::from_micros(self.spent.load(Ordering::Relaxed));
-        self.deadline.saturating_sub(spent)
+        self.deadline().saturating_sub(spent)
     }
 
     /// Resets the used time to zero. Long-running commands call this, and steps that must not fail because earlier

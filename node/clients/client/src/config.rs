@@ -1,5 +1,7 @@
 //! The configuration of a client, and the files that it names.
 
+mod development;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -47,7 +47,7 @@ impl Client {
         let request = match (typed.whole::<Digest>(), &found) {
             (Some(id), _) => {
                 let at = At::IndexKey(IndexKey::Requested(id).to_bytes());
-                self.nodes.leaf(at, NODE_TIMEOUT).await.is_ok().then_some(id)
+                self.nodes.leaf(at, self.left().min(NODE_TIMEOUT)).await.is_ok().then_some(id)
             }
             (None, Err(failure)) if failure.code == ExitCode::Usage => self.find_request(typed).await.ok(),
             (None, _) => None,

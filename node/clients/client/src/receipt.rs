@@ -69,6 +69,10 @@ impl Client {
             LeafOf::Tick(number) => key(IndexKey::Tick(TickNumber(number))),
             LeafOf::Position(position) => At::Position(position),
         };
+        if client.has_dev_ended() {
+            // Fails at once, where the receipt would take all of `wait`.
+            client.signed_status().await?;
+        }
         let receipt = client.nodes.receipt(at, wait.min(TIME_LIMIT_MAX)).await?;
         Ok(Proof { receipt })
     }

@@ -85,7 +85,12 @@ impl Client {
     /// }
     /// ```
     pub async fn raise_red(&self, request: &Raise) -> Result<Raised, Failure> {
-        raise(&self.clone(), request).await
+        if self.has_dev_ended()
+            && let Some(start) = self.config().start_hint()
+        {
+            self.reporter().notice(format!("nothing is stopped yet, and this command keeps trying; {start}"));
+        }
+        raise(&self.with_whole_deadline(), request).await
     }
 
     /// A warning if the journal does not know the name in the scope of a RED. `None` also if no node answers at once.
@@ -136,6 +141,7 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
 pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, Failure> {
     // The sentinel follows the journal, so it decides whether the key belongs to an operator or a person.
     let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
+    let client = &client.with_whole_deadline();
     let raised = call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await?;
     Ok(raised.outbox_epoch)
 }

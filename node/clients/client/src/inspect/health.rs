@@ -35,6 +35,7 @@ const IS_DOWN: GaugeName = GaugeName::new("redlatch_health_party_is_down");
 const EXPIRY: GaugeName = GaugeName::new("redlatch_health_certificate_expiry_milliseconds");
 /// Age of the backup in the watcher's folder `backup`. Absent without a usable backup.
 const BACKUP_AGE: GaugeName = GaugeName::new("redlatch_health_backup_age_milliseconds");
+pub(super) const NODES_HAVE_STOP: &str = "the nodes have a stop";
 const START: &str = "Start it, or run redlatch doctor on its host";
 const EXAMINE: &str = "Run redlatch doctor on their hosts";
 
@@ -194,7 +195,7 @@ fn stop(text: impl Into<String>) -> Problem {
 
 fn of_nodes(status: &Status) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
-    let stopped = is_stopped.then(|| stop("the nodes have a stop"));
+    let stopped = is_stopped.then(|| stop(NODES_HAVE_STOP));
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
     let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
     let rollbacks = open.map(|rollback| {

@@ -7,6 +7,7 @@ mod development;
 mod ends;
 mod evidence;
 mod hints;
+mod overview;
 mod pins;
 mod servers;
 mod verifiers;
@@ -27,6 +28,7 @@ use crate::node_status::{NODE_TIMEOUT, Reported, ask_nodes, report, reports_of_l
 
 pub use crate::node_status::of_nodes;
 pub use backup::report_backup;
+pub use overview::Overview;
 
 impl Client {
     /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
@@ -34,6 +36,10 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
     pub async fn status(&self) -> Result<Status, Failure> {
+        Ok(self.status_with_rules().await?.0)
+    }
+
+    async fn status_with_rules(&self) -> Result<(Status, Option<InForce>), Failure> {
         let client = &self.for_call().await?;
         let (answer, observed) = futures::join!(of_all(client), ask_services(client));
         let (reported, rules) = answer?;
@@ -51,7 +57,7 @@ impl Client {
         let outages = outages.filter(|it| it.effect == Effect::Unavailable);
         let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
         status.hints.extend(hints);
-        Ok(status)
+        Ok((status, rules))
     }
 }
 

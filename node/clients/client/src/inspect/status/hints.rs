@@ -40,7 +40,7 @@ impl Situation<'_> {
         if is_frozen {
             let is_red = |it: &&Ground| !matches!(it.cause, GroundCause::RootAct(_));
             let stopped = match self.grounds.iter().filter(is_red).count() {
-                0 => "everything is frozen since the recovery".to_owned(),
+                0 => "everything is stopped since the recovery".to_owned(),
                 1 => "1 RED is in force again".to_owned(),
                 reds => format!("{reds} REDs are in force again"),
             };
