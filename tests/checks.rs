@@ -80,8 +80,10 @@ impl Checkout {
         tool
     }
 
+    /// `land` prints every step.
     fn run(&self, line: &str) -> Answer {
-        Answer::of(&mut self.command(&self.subject, line))
+        let verbose = line.split(' ').any(|it| it == "land").then_some("--verbose");
+        Answer::of(self.command(&self.subject, line).args(verbose))
     }
 
     #[track_caller]
@@ -95,7 +97,7 @@ impl Checkout {
     fn landing(&self, options: &str, progress: &str) -> Landing {
         let log = self.folder.with_extension("log");
         std::fs::write(&log, "").expect("writable");
-        let line = format!("land --wait 600 {options}");
+        let line = format!("land --verbose --wait 600 {options}");
         let mut landing = Landing(Process::start(&mut self.command(&self.subject, line.trim()), &log));
         landing.wait_for(progress);
         landing
@@ -233,7 +235,13 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     clone.json("gate", "gate check --repo ../organism/repositories/demo.git");
 
     let commit = clone.commit("second.test", "true\n");
-    clone.run("land").assert_exit(0, &["check test: passed on runner"]);
+    let landed = Answer::of(&mut clone.command("agent", "land"));
+    let landed_line = format!("\nlanded {} on main in ", &commit[..12]);
+    landed.assert_exit(0, &["landing commit "]);
+    for part in ["check test: passed on runner", "\napproved by the verifiers; ", &landed_line] {
+        assert!(landed.out.contains(part), "{landed:#?}");
+    }
+    assert!(landed.err.lines().chain(landed.out.lines()).count() <= 6, "{landed:#?}");
     assert_eq!(clone.landed("main"), commit);
 
     names::commands_find_the_organism_of_the_clone(&clone);

@@ -110,7 +110,7 @@ impl Team {
             "--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {receipt}"
         ))
         .assert_exit(0, &[]);
-        self.run(&format!("land --wait 600 --evidence {receipt}{options}"))
+        self.run(&format!("land --verbose --wait 600 --evidence {receipt}{options}"))
     }
 
     fn diagnostics(&self) -> SocketAddr {

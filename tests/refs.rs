@@ -73,7 +73,7 @@ impl Project {
             "--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {evidence}"
         ))
         .assert_exit(0, &[]);
-        self.run(&format!("land --wait 600 --evidence {evidence}{options}"))
+        self.run(&format!("land --verbose --wait 600 --evidence {evidence}{options}"))
     }
 
     /// Approves the intent that waits for persons, as soon as there is one.

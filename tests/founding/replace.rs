@@ -95,7 +95,7 @@ impl Story {
         self.retries("olga", "redlatch status");
         let robin = &self.machines["robin"];
         commit(robin, name);
-        let mut landing = robin.start(&LAND.replace(" --evidence receipt", ""), &format!("{name}.log"));
+        let mut landing = robin.start(&LAND.replace("--evidence receipt", "--verbose"), &format!("{name}.log"));
         self.anna_approves(page);
         assert_eq!(landing.wait("the commit lands").code(), Some(0), "{}", landing.output());
         assert!(landing.output().contains("check test: passed on r1"), "{}", landing.output());

@@ -110,7 +110,7 @@ impl Story {
     }
 
     fn land_by_persons(&self, page: &Page<'_>, agent: &Machine, command: &str) -> String {
-        let mut landing = agent.start(command, "ask.log");
+        let mut landing = agent.start(&format!("{command} --verbose"), "ask.log");
         let intent = eventually("the verifiers advise", STEP_TIMEOUT, || {
             let output = landing.output();
             let intent = output.split("frozen          intent ").nth(1)?.get(..64)?;
@@ -359,7 +359,7 @@ fn attest(agent: &Machine, ci: &Machine, commit: &str, name: &str) {
 fn land_checked(robin: &Machine, name: &str) {
     commit(robin, name);
     let shown = robin.done(&format!(
-        "cd work && git config remote.origin.url ssh://git.example.com{BARE} && redlatch land --ref main 2>&1"
+        "cd work && git config remote.origin.url ssh://git.example.com{BARE} && redlatch land --verbose --ref main 2>&1"
     ));
     assert!(shown.contains("check test: passed on build"), "{shown}");
 }

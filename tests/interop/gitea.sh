@@ -109,7 +109,7 @@ requests_are_refused() {
     kill_relay
 }
 
-land() { redlatch land --wait 600 "$@" && echo 'ends with 0' || echo "ends with $?"; }
+land() { redlatch land --verbose --wait 600 "$@" && echo 'ends with 0' || echo "ends with $?"; }
 # Starts a landing, and waits until it prints these words.
 begin_landing() {
     start landing land "${@:2}"

@@ -68,6 +68,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         allowed_files: &[
             "node/clients/terminal/src/output.rs",
             "node/clients/terminal/src/output/progress.rs",
+            // The elapsed time must go on while a command is blocked.
+            "node/clients/terminal/src/output/waiting.rs",
             "node/clients/door/src/input.rs",
             "node/executors/runner/src/sandbox/mod.rs",
             "sim/lab/src/bench/beside/stop.rs",

@@ -82,7 +82,7 @@ lands() {
     git clone --quiet "$url" clone
     (cd clone && commit first)
     expect 1 rejected git -C clone push origin HEAD:main
-    (cd clone && as robin land --ref main --wait 600) >landing.log 2>&1 &
+    (cd clone && as robin land --verbose --ref main --wait 600) >landing.log 2>&1 &
     landing=$!
     approve
     wait "$landing" || fail "$(cat landing.log)"

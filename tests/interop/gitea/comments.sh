@@ -103,7 +103,7 @@ reviews_hold_for_a_mission() {
     number="$(jq '.[] | select(.head.ref == "redlatch-mission/m1").number' "$work/answer")"
     review REQUEST_CHANGES
     end_landing 3 'team has requested changes'
-    expect 3 'team has requested changes' redlatch land --wait 600 --pr "$number"
+    expect 3 'team has requested changes' redlatch land --verbose --wait 600 --pr "$number"
     if grep frozen "$work/answer"; then fail "the objection came after the freeze"; fi
     review APPROVED
     expect 0 landed redlatch land --wait 600 --mission m1 --step 1

@@ -59,7 +59,7 @@ services_run_as_in_pods() {
     cd shop
     commit sound
     await shop-gate json .carriers queue
-    start shop.landing redlatch land --ask --wait 600
+    start shop.landing redlatch land --verbose --ask --wait 600
     approve_the_intent_in shop.landing shop
     await "$(git rev-parse HEAD)" head_of main
     await 'check test: passed' cat "$work/shop.landing"

@@ -1,15 +1,23 @@
 //! `redlatch land`.
 
-use std::path::PathBuf;
+mod summary;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::answer::{Landed, Location};
 use redlatch_client::lookup::ShortId;
-use redlatch_client::{Progress, Reporter, land, mission};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_client::{Client, FailureCause, Progress, Reporter, Unsuccessful, land, mission};
+use redlatch_terminal::output::{self, Format, progress, waiting};
+use redlatch_terminal::{Common, Done};
 use redlatch_types::records::LandingMethod;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
+
+use summary::Summary;
+
+const INTERRUPTED: &str = "interrupted, but nothing is cancelled: run the same command again to continue";
 
 /// What to land, and where. `--config` names the configuration of the proposing subject.
 #[derive(Args)]
@@ -88,7 +96,33 @@ pub(crate) struct Land {
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
-    let client = common.client("agent")?.with_reporter(reporter(arguments.rebase || arguments.revert.is_some()));
+    let client = common.client("agent")?;
+    if common.verbose || common.output == Format::Json {
+        let client = client.with_reporter(reporter(arguments.rebase || arguments.revert.is_some()));
+        return land_with(&client, arguments, common, None).await;
+    }
+    let mut commands = vec!["intent show", "queue show", "--intent"];
+    if arguments.lands_head() {
+        commands.push("check log");
+    }
+    progress::instruct_on_signal(INTERRUPTED);
+    let summary = Arc::new(Mutex::new(Summary::default()));
+    let client = client.with_reporter(short_reporter(Arc::clone(&summary)));
+    let done = land_with(&client, arguments, common, Some(&*summary)).await;
+    done.map_err(|failure| summary::shorten_ids(failure, &commands))
+}
+
+impl Land {
+    /// Whether the checks run on the commit among whose logs `check log` looks for a short id.
+    fn lands_head(&self) -> bool {
+        let is_default_repository = self.repo.is_none() && self.repository.is_none() && self.source == Path::new(".");
+        let is_head = self.commit == "HEAD" && self.pull_request.is_none() && self.revert.is_none() && !self.rebase;
+        is_default_repository && is_head
+    }
+}
+
+/// Lands, and prints the answer: that of `summary`, or else all its fields.
+async fn land_with(client: &Client, arguments: Land, common: &Common, summary: Option<&Mutex<Summary>>) -> Done {
     let intent = match &arguments.intent {
         Some(typed) => Some(client.find_intent(typed).await?),
         None => None,
@@ -123,9 +157,24 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         request = client.revert_request(client.find_intent(typed).await?, request).await?;
     }
     if arguments.detach {
-        return crate::queue::print(&client.request_landing(&request).await?, common);
+        let entry = client.request_landing(&request).await?;
+        waiting::hide();
+        return crate::queue::print(&entry, common);
     }
-    let landed = client.land(&request).await;
+    let mut landed = client.land(&request).await;
+    waiting::hide();
+    // `--rebase` takes no evidence.
+    if let Err(Unsuccessful { failure, .. }) = &mut landed
+        && failure.cause == Some(FailureCause::BranchMoved)
+        && !request.evidence.is_empty()
+    {
+        failure.hint = Some("rebase on the branch, attest the new commit, and run redlatch land again".to_owned());
+    }
+    if let Some(summary) = summary {
+        let answer = landed.map_err(|it| it.failure)?;
+        let text = summary.lock().unwrap_or_else(PoisonError::into_inner).answer(&answer);
+        return common.print(&answer, |_| common.repeat_dir_in(&text, &["intent show"]));
+    }
     let has_landed = landed.is_ok();
     common.print_result(landed, |answer| {
         let mut lines = vec![
@@ -143,7 +192,16 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     })
 }
 
-/// Shows the progress, and how to continue after an interruption. `--rebase` and `--revert` take no event id.
+/// Shows only what cannot wait for the answer, and in a terminal what the landing waits for.
+fn short_reporter(summary: Arc<Mutex<Summary>>) -> Reporter {
+    Reporter::new(move |step| {
+        let mut summary = summary.lock().unwrap_or_else(PoisonError::into_inner);
+        summary.add(&step).iter().for_each(|it| output::note(it));
+        waiting::show(&summary.waits_for);
+    })
+}
+
+/// Shows every step, and how to continue after an interruption. `--rebase` and `--revert` take no event id.
 fn reporter(hides_event_id: bool) -> Reporter {
     let shown = output::reporter();
     Reporter::new(move |progress| match progress {

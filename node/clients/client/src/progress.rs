@@ -29,6 +29,8 @@ pub enum Progress {
     WaitingForReader(PathBuf),
     /// Something that the caller should know. The call goes on.
     Notice(String),
+    /// How the call gets on. It needs no action, so a short display can leave it out.
+    Detail(String),
     /// A landing begins: the id of the commit, and the branch.
     Landing(String, GitRef),
     /// The gate has the commit, under this ref.
@@ -120,7 +122,7 @@ impl fmt::Display for Progress {
             Progress::WaitingForReader(path) => {
                 write!(f, "{} is a pipe: waiting until a program reads it", path.display())
             }
-            Progress::Notice(text) => f.write_str(text),
+            Progress::Notice(text) | Progress::Detail(text) => f.write_str(text),
             Progress::Landing(commit, GitRef { repository, reference }) => {
                 write!(f, "landing commit {commit} on {reference} of {repository}")
             }
@@ -195,6 +197,11 @@ impl Reporter {
     /// Reports a [`Progress::Notice`].
     pub fn notice(&self, text: impl Into<String>) {
         self.report(Progress::Notice(text.into()));
+    }
+
+    /// Reports a [`Progress::Detail`].
+    pub(crate) fn detail(&self, text: impl Into<String>) {
+        self.report(Progress::Detail(text.into()));
     }
 
     /// Opens the destination of a file that the caller names, and reports if writing will wait for a reader.

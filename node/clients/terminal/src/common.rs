@@ -42,7 +42,7 @@ pub struct Common {
     /// Total time that the nodes may take for all their answers, in seconds.
     #[arg(long, global = true, help_heading = HEADING, value_name = "SECONDS", default_value_t = DEADLINE.as_secs())]
     pub deadline: u64,
-    /// Show every step in a terminal too, with journal positions and event ids.
+    /// Show every step, with journal positions and event ids.
     #[arg(long, global = true, help_heading = HEADING)]
     pub verbose: bool,
     /// The command line, to recognize a command that an earlier version has sent.

@@ -9,6 +9,7 @@
 //! error, so the two never mix.
 
 pub mod progress;
+pub mod waiting;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -167,6 +168,7 @@ pub async fn reader_gone() {
 
 /// Writes lines for people to standard error. Ignores write errors.
 pub fn note(text: &str) {
+    let _erased = waiting::erase();
     let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
 }
 

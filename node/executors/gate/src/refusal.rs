@@ -78,7 +78,7 @@ refused! {
         "Use `redlatch land`, or push with -o redlatch-intent=<digest> after COMMIT.";
     NotFastForward "force_refused"
         "The new commit is not a descendant of the old one."
-        "Rebase on the current head and freeze a new intent.";
+        "Rebase on the current head, and ask again.";
     Gitlink "gitlink_refused"
         "The commit contains submodules, whose content the verifiers have not checked."
         "Commit the files themselves, or have persons allow submodules: redlatch propose protect --submodules.";
@@ -126,13 +126,13 @@ refused! {
         "Do not trust the source of this receipt.";
     StaleToken "stale_token"
         "The executor has already accepted a later marker for this ref."
-        "Freeze the action again on the current head.";
+        "Ask for the action again, on the current head.";
     EndedHistory "ended_history"
         "A recovery has begun a new history of the journal, and voided this permission."
-        "Freeze the action again.";
+        "Ask for the action again.";
     NotOutstanding "not_outstanding"
         "The effect is already reported, lapsed or withheld, so the ref must not move."
-        "Freeze the action again.";
+        "Ask for the action again.";
     Held "held"
         "The actuator holds this scope because of a RED."
         "Nothing lands in this scope until a reset: see redlatch red show.";

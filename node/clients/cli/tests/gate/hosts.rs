@@ -202,7 +202,7 @@ async fn announces_a_new_branch_and_needs_an_option_for_a_slip_of_the_default_br
     bench.bare(&["symbolic-ref", "HEAD", MAIN]).ok();
     let [config, repo, source] = ["agent.toml", "repo.git", "clone"].map(|it| bench.path(it));
     let land = |options: &[&str]| {
-        let words = ["--config", &config, "land", "--repo", &repo, "--source", &source];
+        let words = ["--config", &config, "land", "--verbose", "--repo", &repo, "--source", &source];
         Caller::new(&bench).redlatch(&[&words, options].concat())
     };
     land(&["--ref", "origin/main"]).refused("land with --ref main, or add --new-branch");

@@ -31,9 +31,13 @@ impl Session {
         Session { child: command.spawn().unwrap(), screen: BufReader::new(screen.into()), text: String::new() }
     }
 
-    /// Returns `false` once the command has closed the terminal. Linux reports that as an error.
+    /// Reads up to a carriage return, with which a line ends or is redrawn. Returns `false` once the command has closed
+    /// the terminal. Linux reports that as an error.
     fn read_line(&mut self) -> bool {
-        self.screen.read_line(&mut self.text).is_ok_and(|bytes| bytes > 0)
+        let mut bytes = Vec::new();
+        let is_open = self.screen.read_until(b'\r', &mut bytes).is_ok_and(|count| count > 0);
+        self.text += &String::from_utf8_lossy(&bytes);
+        is_open
     }
 
     fn await_text(&mut self, text: &str) {
@@ -42,9 +46,11 @@ impl Session {
         }
     }
 
+    /// Returns the text that stays on the screen.
     fn finish(mut self) -> (ExitStatus, String) {
         while self.read_line() {}
-        (self.child.wait().unwrap(), self.text.replace("\r\n", "\n"))
+        let lines = self.text.split("\r\n").filter_map(|it| it.rsplit("\r\x1b[K").next());
+        (self.child.wait().unwrap(), Vec::from_iter(lines).join("\n"))
     }
 }
 
@@ -52,7 +58,7 @@ fn land(bench: &Bench, commit: &str, options: &[&str]) -> Command {
     let mut land = Command::new(env!("CARGO_BIN_EXE_redlatch"));
     land.args(["--config", &bench.path("agent.toml"), "land", "--repo", &bench.path("repo.git")]);
     land.args(["--source", &bench.path("clone"), "--ref", "main", "--commit", commit]);
-    land.args(options).env_remove("REDLATCH_DIR");
+    land.args(options).env_remove("REDLATCH_DIR").env("TERM", "xterm");
     land
 }
 
@@ -69,27 +75,32 @@ fn no_arguments_show_the_daily_commands_and_help_all_shows_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_terminal_shows_a_landing_in_three_lines() {
-    let bench = Bench::new().await;
-    bench.cluster.lock().decides = true;
-    let commit = &bench.commits[1];
-    let (status, text) = Session::start(land(&bench, commit, &[]), None).finish();
-    assert!(status.success(), "{text}");
-    // A slow machine adds a line about the wait.
-    let lines = Vec::from_iter(text.lines().filter(|it| *it != "waiting for an answer from the nodes"));
-    assert_eq!(lines[0], format!("landing commit {} on main of repo", &commit[..12]));
-    for (line, start) in lines[1..4].iter().zip(["waiting for the decision on intent ", "decided: yes", "landed "]) {
-        assert!(line.starts_with(start), "{text}");
-    }
-    assert!(!text.contains("event id") && !text.contains("position"), "{text}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn verbose_and_redirected_output_have_every_step() {
+async fn a_good_landing_prints_the_same_few_lines_in_a_terminal_and_redirected() {
     let bench = Bench::new().await;
     bench.cluster.lock().decides = true;
     let [_, b, c] = bench.first_commits();
-    for (commit, options, stdout) in [(b, &["--verbose"][..], None), (c, &[], Some(Stdio::null()))] {
+    let (status, on_screen) = Session::start(land(&bench, b, &[]), None).finish();
+    assert!(status.success(), "{on_screen}");
+    let output = land(&bench, c, &[]).output().unwrap();
+    let redirected = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    for (commit, text) in [(&b[..12], on_screen), (&c[..12], redirected)] {
+        let lines = Vec::from_iter(text.lines());
+        assert!((3..=6).contains(&lines.len()) && !text.contains(['\r', '\x1b']), "{text}");
+        assert_eq!(lines[0], format!("landing commit {commit} on main of repo"));
+        assert!(lines[1].starts_with("approved by "), "{text}");
+        assert!(lines[2].starts_with(&format!("landed {commit} on main in ")), "{text}");
+        for word in ["event id", "position", "marker", "frozen", "outcome", "effect_"] {
+            assert!(!text.contains(word), "{word} in:\n{text}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verbose_output_and_redirected_json_have_every_step() {
+    let bench = Bench::new().await;
+    bench.cluster.lock().decides = true;
+    let [_, b, c] = bench.first_commits();
+    for (commit, options, stdout) in [(b, &["--verbose"][..], None), (c, &["-o", "json"], Some(Stdio::null()))] {
         let (status, text) = Session::start(land(&bench, commit, options), stdout).finish();
         assert!(status.success(), "{text}");
         for part in ["event id ", "candidate pushed", "  frozen          intent ", "  committed       marker "] {
@@ -99,7 +110,7 @@ async fn verbose_and_redirected_output_have_every_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_shows_the_event_id_and_an_ignored_signal_stays_ignored() {
+async fn a_signal_shows_one_instruction_and_an_ignored_signal_stays_ignored() {
     for (handling, signals) in [
         ("--default-signal", &[Signal::INT][..]),
         ("--default-signal", &[Signal::TERM]),
@@ -107,21 +118,32 @@ async fn a_signal_shows_the_event_id_and_an_ignored_signal_stays_ignored() {
     ] {
         let bench = Bench::new().await;
         let (land, mut tool) = (land(&bench, &bench.commits[1], &[]), Command::new("env"));
-        tool.arg(handling).arg(land.get_program()).args(land.get_args()).env_remove("REDLATCH_DIR");
+        tool.arg(handling).arg(land.get_program()).args(land.get_args());
+        tool.env_remove("REDLATCH_DIR").env("TERM", "xterm");
         let mut session = Session::start(tool, None);
-        session.await_text("waiting for the decision");
-        assert!(!session.text.contains("--event-id"), "{}", session.text);
+        session.await_text("waiting for the decision (");
         for signal in signals {
             kill_process(Pid::from_child(&session.child), *signal).unwrap();
         }
         let (status, text) = session.finish();
         assert_eq!(status.signal(), signals.last().map(|it| it.as_raw()), "{text}");
-
-        let shared = bench.cluster.lock();
-        let (digest, live) = shared.world.state.authority.intents.iter().next().expect("an intent");
-        assert!(text.contains(&format!("  frozen          intent {digest}")), "{text}");
-        assert!(text.contains(&format!("--event-id {}", live.intent.idempotency_key)), "{text}");
+        assert_eq!(text.matches("run the same command again").count(), 1, "{text}");
+        assert!(!text.contains("waiting for") && !text.contains("--event-id"), "{text}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_json_a_signal_shows_the_event_id() {
+    let bench = Bench::new().await;
+    let mut session = Session::start(land(&bench, &bench.commits[1], &["-o", "json"]), None);
+    session.await_text("waiting for the decision");
+    kill_process(Pid::from_child(&session.child), Signal::TERM).unwrap();
+    let (_, text) = session.finish();
+
+    let shared = bench.cluster.lock();
+    let (digest, live) = shared.world.state.authority.intents.iter().next().expect("an intent");
+    assert!(text.contains(&format!("  frozen          intent {digest}")), "{text}");
+    assert!(text.contains(&format!("--event-id {}", live.intent.idempotency_key)), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,8 +166,9 @@ async fn a_terminal_shows_the_notes_and_the_findings_of_a_rejected_landing() {
     };
     let (status, text) = Session::start(land(&bench, &bench.commits[1], &["--wait", "30"]), None).finish();
     assert_eq!(status.code(), Some(3), "{text}");
-    assert!(text.contains("vb git: larger than 10 files") && !text.contains("--event-id"), "{text}");
-    // The note comes at once, before the withdrawal, and is not repeated with the findings.
-    let (waiting, ended) = text.split_once("was withdrawn").expect(&text);
+    assert!(text.contains("rejected by vb: git: larger than 10 files") && !text.contains("--event-id"), "{text}");
+    assert_eq!(text.matches("larger than 10 files").count(), 1, "{text}");
+    // The note comes at once, before the refusal, and is not repeated with the findings.
+    let (waiting, ended) = text.split_once("error: refused").expect(&text);
     assert!(waiting.contains("\nva sent a bad signature share\n") && !ended.contains("signature share"), "{text}");
 }

@@ -60,7 +60,7 @@ pub(crate) fn complete_own_clone(repo: &str, commit: &ObjectId, reporter: &Repor
     if own.is_ok_and(|it| it.stdout == theirs) {
         let count = git.fetch_files(&[&commit.to_string()])?;
         if count > 0 {
-            reporter.notice(format!("fetched {count} objects that the partial clone lacked"));
+            reporter.detail(format!("fetched {count} objects that the partial clone lacked"));
         }
     }
     Ok(())

@@ -89,21 +89,15 @@ impl FailureCause {
     /// What the reader can do, if that is the same for every failure with this cause.
     pub(crate) fn hint(self) -> Option<&'static str> {
         Some(match self {
-            Self::Stopped => {
-                "redlatch status shows the stop; persons end it with redlatch propose reset; then propose the action again"
-            }
-            Self::EpochEnded => {
-                "no approval can revive this intent: propose the action again, for a landing with redlatch land"
-            }
-            Self::BranchMoved => {
-                "redlatch land --rebase rebases and lands; if you pass --evidence, fetch the branch, rebase on it, attest the new commit, and run redlatch land again"
-            }
+            Self::Stopped => "try again after persons have ended the stop with redlatch propose reset",
+            Self::EpochEnded => "propose the action again, for a landing with redlatch land",
+            Self::BranchMoved => "run redlatch land --rebase",
             Self::AlreadyLanded => "there is nothing to land",
             Self::Reserved => {
                 "redlatch intent list shows that intent as committed, and redlatch intent show says how to finish it"
             }
             Self::GrantEnded => {
-                "see redlatch governance; a daily budget returns at midnight UTC; an operator renews a grant with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask"
+                "persons can decide a landing (redlatch land --ask) until the daily budget returns at midnight UTC, or an operator runs redlatch propose grant renew SUBJECT"
             }
             Self::CanarySpent => "redlatch autonomy says until when; run redlatch land again, and persons decide",
             Self::ReceiptsMissing => {

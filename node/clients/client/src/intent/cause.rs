@@ -252,15 +252,14 @@ impl Cause {
         self.kind.and_then(FailureCause::hint).or(self.refusal().map(Refusal::hint))
     }
 
-    /// The failure with which a command ends: the code, its meaning, the cause and the hint.
+    /// The failure with which a command ends: the code, the cause or else the code's meaning, and the hint.
     pub(crate) fn failure(&self) -> Failure {
         let refusal = self.refusal();
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
         let text = match self.what.as_str() {
             "" => format!("refused: {refusal}"),
             what if self.is_outage_of_verifiers() => format!("unavailable: {}: {what}", self.code),
-            what if self.kind == Some(FailureCause::AlreadyLanded) => format!("refused: {}: {what}", self.code),
-            what => format!("refused: {refusal} Cause: {what}."),
+            what => format!("refused: {}: {what}", self.code),
         };
         let code = if self.is_outage_of_verifiers() { ExitCode::Unavailable } else { ExitCode::Refused };
         Failure {
@@ -365,6 +364,14 @@ impl Circumstances {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_says_its_cause_once_and_the_journal_can_store_it() {
+        let text = Cause::of_refusal(Refusal::Frozen).failure().text;
+        assert_eq!(text, "refused: frozen: a RED or another stop covers this intent");
+        assert_eq!(reported::cause_in(&text), Some(FailureCause::Stopped));
+        assert_eq!(reported::refusal_in(&text), Some(Refusal::Frozen));
+    }
 
     #[test]
     fn the_cause_and_not_the_text_tells_an_outage() {

@@ -30,10 +30,10 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
             "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
         }
         Refusal::Unauthorized if !has_authority => {
-            return refused(refusal).caused_by(FailureCause::NoGrant).hint(
-                "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a \
-                 reset lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant \
-                 promote",
+            let failure = Cause::over(refusal, "no grant lets you land this alone").failure();
+            return failure.caused_by(FailureCause::NoGrant).hint(
+                "add --ask, and persons decide; they allow landing alone with redlatch propose grant promote, or after \
+                 a reset with redlatch propose grant restore",
             );
         }
         Refusal::Unauthorized if for_mission => {

@@ -288,7 +288,7 @@ impl<'a> Watch<'a> {
             return Ok(());
         };
         let mut failure = Cause::of_refusal(refusal).failure();
-        failure.text += " The commit has not landed.";
+        failure.text += ", and the commit has not landed";
         if let Some(stops) = self.client.describe_stops().await {
             failure.text += &format!(" ({stops})");
         }

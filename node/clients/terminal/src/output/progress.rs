@@ -1,4 +1,4 @@
-//! Decides which progress a person sees.
+//! Decides which progress a person sees. `land` has a summary of its own, and shares only the handling of signals.
 //!
 //! ```text
 //!   progress ─┬─ --verbose, or no terminal ─▶ every line
@@ -19,7 +19,7 @@ use redlatch_types::EventId;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-use super::note;
+use super::{note, waiting};
 
 /// How many digits of an id a short line has.
 const ID_DIGITS: usize = 12;
@@ -41,6 +41,8 @@ struct Deferred {
     event_id: Option<EventId>,
     /// The steps and votes of the latest intent.
     steps: Vec<Progress>,
+    /// What a signal prints, for a command that defers no steps.
+    instruction: Option<&'static str>,
 }
 
 impl Deferred {
@@ -79,19 +81,24 @@ impl Deferred {
     }
 }
 
-fn short_line(progress: &Progress) -> Option<String> {
-    let short = |id: &dyn ToString| String::from_iter(id.to_string().chars().take(ID_DIGITS));
+/// The first digits of an id.
+pub fn short_id(id: &impl ToString) -> String {
+    id.to_string().chars().take(ID_DIGITS).collect()
+}
+
+/// The line for a step without positions and whole ids. `None` for a step that only `--verbose` shows.
+pub fn short_line(progress: &Progress) -> Option<String> {
     Some(match progress {
         Progress::Landing(commit, branch) => {
             let reference = branch.reference.as_str();
             let name = reference.strip_prefix("refs/heads/").unwrap_or(reference);
-            format!("landing commit {} on {name} of {}", short(commit), branch.repository)
+            format!("landing commit {} on {name} of {}", short_id(commit), branch.repository)
         }
-        Progress::Step(_, Step::Frozen(intent)) => format!("waiting for the decision on intent {}", short(intent)),
+        Progress::Step(_, Step::Frozen(intent)) => format!("waiting for the decision on intent {}", short_id(intent)),
         Progress::Step(_, Step::Declined(text)) => text.clone(),
         Progress::Step(_, Step::Authorized(basis)) => format!("decided: yes ({basis})"),
-        Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short(intent)),
-        Progress::Queued(id) => format!("queued as request {}", short(id)),
+        Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short_id(intent)),
+        Progress::Queued(id) => format!("queued as request {}", short_id(id)),
         Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
         // A node's note warns of a fault, or says how many persons must approve and with which command.
         Progress::Ballot(line) => line.strip_prefix("note ")?.trim_start().to_owned(),
@@ -108,8 +115,16 @@ pub fn shorten_in_terminal(accepts_event_id: bool) {
     }
 }
 
+/// Makes a signal print this instruction before it ends the process. The caller must call [`finish`] at the end of the
+/// command.
+pub fn instruct_on_signal(instruction: &'static str) {
+    DEFERRED.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner).instruction = Some(instruction);
+    LazyLock::force(&HANDLES_SIGNALS);
+}
+
 /// Prints the deferred lines that the end of this command needs. After a signal, ends the process.
 pub fn finish(failure: Option<&Failure>) {
+    waiting::hide();
     let Some(mut deferred) = deferred() else {
         return;
     };
@@ -162,7 +177,8 @@ fn handle_signals() -> io::Result<()> {
 
 /// Prints all deferred lines. Then the signal ends the process, so that a shell also ends its script.
 fn interrupt(deferred: &mut Deferred, signal: i32) {
-    note("\ninterrupted");
+    waiting::hide();
+    note(&format!("\n{}", deferred.instruction.unwrap_or("interrupted")));
     deferred.take_all().iter().for_each(|it| note(it));
     // This fails only for an unknown signal.
     let _ = signal_hook::low_level::emulate_default_handler(signal);

@@ -138,7 +138,7 @@ impl Week {
         if land.ends_with("--ask") || land.ends_with("--rebase") {
             return self.detach(agent, land).await;
         }
-        let mut command = self.office.command(agent, &format!("{land} --wait 86400"));
+        let mut command = self.office.command(agent, &format!("{land} --verbose --wait 86400"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut running = command.spawn().map_err(|it| failed(format!("cannot start land: {it}")))?;
         let mut lines = BufReader::new(running.stderr.take().ok_or_else(|| failed("no pipe"))?).lines();

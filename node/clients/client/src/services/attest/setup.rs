@@ -20,7 +20,7 @@ use crate::in_force::InForce;
 pub(crate) const SETUP_FAILED: &str = "the setup has failed";
 /// The finding of a run with a cached setup.
 pub(crate) const SETUP_CACHED: &str = "setup from the cache";
-const REMEDY: &str = "to keep it cached, install only dependencies in the setup, and the project in the command";
+const REMEDY: &str = "to avoid that, install only dependencies in the setup, and the project in the check";
 /// Most characters of a path in a finding.
 const PATH_CHARS_MAX: usize = 200;
 
@@ -81,13 +81,15 @@ impl SetupEnd {
     pub(super) fn add_to(&self, findings: &mut Vec<Text>) {
         let text = match self {
             SetupEnd::Cached => SETUP_CACHED.to_owned(),
-            SetupEnd::Ran => "own setup".to_owned(),
+            SetupEnd::Ran => "the setup ran first".to_owned(),
             SetupEnd::Read(path) if path.starts_with(".git/") => {
-                format!("own setup, as in every run, because it reads the history of git; {REMEDY}")
+                format!("the setup runs every time, because it reads git's history; {REMEDY}")
             }
-            SetupEnd::Read(path) => format!("own setup, because it depends on {path:.PATH_CHARS_MAX$}; {REMEDY}"),
+            SetupEnd::Read(path) => {
+                format!("the setup ran again, because {path:.PATH_CHARS_MAX$} has changed; {REMEDY}")
+            }
             SetupEnd::Untraced(path) => format!(
-                "own setup, because it may look for {path:.PATH_CHARS_MAX$}; with a working strace, the runner could tell"
+                "the setup ran again, because it may look for {path:.PATH_CHARS_MAX$}; with a working strace, the runner could tell"
             ),
             SetupEnd::Failed => return findings.insert(0, Text::lossy(SETUP_FAILED)),
         };

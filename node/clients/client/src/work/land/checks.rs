@@ -286,7 +286,9 @@ impl<'a> Collector<'a> {
             "" => "waiting for a runner".to_owned(),
             runner => {
                 let what = check.terms.ci_optional.as_ref().map_or(check.command.to_string(), ToString::to_string);
-                format!("running on {}: {what}", crate::escape::line(runner))
+                // A runner does not report when the setup ends, or whether it has the result in its cache.
+                let setup = if check.terms.setup_optional.is_some() { "the setup if needed, then " } else { "" };
+                format!("running on {}: {setup}{what}", crate::escape::line(runner))
             }
         };
         let last = self.reported.get(&check.name);

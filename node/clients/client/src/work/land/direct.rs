@@ -82,7 +82,7 @@ fn announce(client: &Client, plan: &Plan<'_>, start: Start) {
     client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
     if let Start::Found(intent, event_id) = start {
         client.report(Progress::EventId(event_id));
-        client.reporter().notice(format!("continuing your open intent {intent}"));
+        client.reporter().detail(format!("continuing your open intent {intent}"));
     } else if plan.is_reserved {
         // Otherwise only PREPARE would show it.
         client.report(Progress::BranchReserved);

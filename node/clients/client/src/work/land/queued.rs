@@ -118,10 +118,10 @@ fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
 
 /// A repeat can extend a request, but not its frozen intent.
 async fn announce_repeat(client: &Client, id: Digest) {
-    client.reporter().notice(format!("continuing your open request {id}"));
+    client.reporter().detail(format!("continuing your open request {id}"));
     if let Ok(entry) = client.landing_request(id).await {
         let intent = entry.intent.map_or("", |_| "; if its intent expires earlier, it gets a new one");
-        client.reporter().notice(format!("the request lives until {}{intent}", entry.expires_at));
+        client.reporter().detail(format!("the request lives until {}{intent}", entry.expires_at));
     }
 }
 

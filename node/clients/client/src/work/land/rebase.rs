@@ -93,7 +93,7 @@ pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &R
     let hint = "the source repository lacks a part of its history: run git fetch --unshallow in it";
     if let Some(remote) = clone::remote_of(git) {
         reporter
-            .notice(format!("the shallow clone ends too early: fetching its history from {}", escape::value(&remote)));
+            .detail(format!("the shallow clone ends too early: fetching its history from {}", escape::value(&remote)));
         git.unshallow(&remote).map_err(|error| Failure::from(error).hint(hint))?;
     }
     if git.is_cut_between(head, commit)? {

@@ -123,10 +123,11 @@ pub(super) async fn outcome(
             let status = node_status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
             let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
-            let lines = own.map(|it| format!("the relay reports: {}", escape::line(&it.text)));
-            for line in
-                ["waiting for the relay, which goes on without this command".to_owned()].into_iter().chain(lines)
-            {
+            let waiting = "waiting for the relay, which goes on without this command";
+            if shown_lines.insert(waiting.to_owned()) {
+                client.reporter().detail(waiting);
+            }
+            for line in own.map(|it| format!("the relay reports: {}", escape::line(&it.text))) {
                 if shown_lines.insert(line.clone()) {
                     client.reporter().notice(line);
                 }

@@ -209,7 +209,7 @@ impl<'a> Proposer<'a> {
         let subject = &self.caller.signer.subject.subject_id;
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
-            self.caller.client.reporter().notice("a grant reaches this landing, so --ask changes nothing");
+            self.caller.client.reporter().detail("a grant reaches this landing, so --ask changes nothing");
         } else if self.caller.variant(proposal) != Some(AuthorityVariant::Human) {
             rules.check_admission_level("--ask")?;
             proposal.applicable_grant_id = None;

@@ -130,11 +130,13 @@ impl<'a> Follower<'a> {
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
         self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
         let summary = listing.describe(listed).summary;
-        let is_delayed = !is_carried
-            || listing.error_of(self.id).is_some()
-            || matches!(step, Step::Behind(_) | Step::Reserved | Step::Forge(1..));
-        if is_delayed && summary != self.summary {
-            self.caller.client.reporter().notice(format!("the request {summary}"));
+        if summary != self.summary {
+            let reporter = self.caller.client.reporter();
+            if !is_carried || listing.error_of(self.id).is_some() || matches!(step, Step::Forge(1..)) {
+                reporter.notice(format!("the request {summary}"));
+            } else if matches!(step, Step::Behind(_) | Step::Reserved) {
+                reporter.detail(format!("the request {summary}"));
+            }
         }
         self.summary = summary;
         let is_new = self.step.as_ref().is_none_or(|(it, _)| it != step);

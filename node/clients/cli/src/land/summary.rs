@@ -1,0 +1,190 @@
+//! What `land` prints without `--verbose`.
+//!
+//! ```text
+//!   progress ─┬─ the target, a warning, a call for persons ─▶ printed at once, and only once
+//!             ├─ passed checks, the decision ───────────────▶ held for the answer
+//!             └─ what the landing waits for ────────────────▶ one line that a terminal redraws
+//! ```
+//!
+//! A landing can be checked and decided several times, and the answer has only the last results.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_client::answer::{Landed, Location};
+use redlatch_client::{Failure, Progress, Step, escape};
+use redlatch_terminal::output::progress::{short_id, short_line};
+use redlatch_types::Name;
+
+const WAITS_FOR_DECISION: &str = "waiting for the decision";
+const WAITS_FOR_PERSONS: &str = "waiting for persons";
+/// The hexadecimal digits of a digest.
+const DIGEST_DIGITS: usize = 64;
+
+/// What one command has learned about its landing.
+#[derive(Default)]
+pub(super) struct Summary {
+    /// What the landing waits for now.
+    pub(super) waits_for: String,
+    has_begun: bool,
+    /// The line of each check that has not ended.
+    running: BTreeMap<Name, String>,
+    /// The line of each passed check that is not printed yet.
+    passed: BTreeMap<Name, String>,
+    /// Who has decided.
+    decision: Option<String>,
+    printed: BTreeSet<String>,
+}
+
+impl Summary {
+    /// Takes in one step, and returns the lines to print now.
+    pub(super) fn add(&mut self, progress: &Progress) -> Vec<String> {
+        match self.urgent_line(progress) {
+            Some(line) if self.printed.insert(line.clone()) => self.take_checks().into_iter().chain([line]).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Stores a step, or returns its line if that cannot wait for the answer.
+    fn urgent_line(&mut self, progress: &Progress) -> Option<String> {
+        self.waits_for = match progress {
+            Progress::Landing(..) => {
+                self.waits_for = "uploading the commit".to_owned();
+                return short_line(progress).filter(|_| !std::mem::replace(&mut self.has_begun, true));
+            }
+            Progress::Check(name, state) => return self.add_check(name, state, progress.to_string()),
+            Progress::Detail(text) => text.clone(),
+            Progress::Queued(_) => "waiting in the queue".to_owned(),
+            Progress::WaitingForPersons(_) => WAITS_FOR_PERSONS.to_owned(),
+            Progress::Step(_, Step::Frozen(_)) if self.waits_for != WAITS_FOR_PERSONS => WAITS_FOR_DECISION.to_owned(),
+            Progress::Step(_, Step::Authorized(basis)) => {
+                self.decision = Some(decision(basis));
+                "approved; waiting for the branch to move".to_owned()
+            }
+            Progress::WaitingForNodes if self.waits_for.is_empty() => progress.to_string(),
+            Progress::Ballot(line) if line.ends_with(" received for the policy") => return None,
+            Progress::Step(_, Step::Frozen(_))
+            | Progress::WaitingForNodes
+            | Progress::CommitNamed(..)
+            | Progress::LfsUploaded(_)
+            | Progress::Rebased(..)
+            | Progress::Built(..)
+            | Progress::SentBefore(_)
+            | Progress::Withdrawn(_) => return None,
+            other => return short_line(other),
+        };
+        None
+    }
+
+    fn add_check(&mut self, name: &Name, state: &str, line: String) -> Option<String> {
+        if state.starts_with("running ") || state.starts_with("waiting ") {
+            self.waits_for.clone_from(&line);
+            self.running.insert(name.clone(), line);
+            return None;
+        }
+        self.running.remove(name);
+        self.waits_for = self.running.values().next().map_or(WAITS_FOR_DECISION, String::as_str).to_owned();
+        if !state.starts_with("passed ") || state.contains("persons decide") {
+            return Some(line);
+        }
+        self.passed.insert(name.clone(), line);
+        None
+    }
+
+    /// One line for all passed checks.
+    fn take_checks(&mut self) -> Option<String> {
+        let passed = std::mem::take(&mut self.passed);
+        if passed.len() < 2 {
+            return passed.into_values().next();
+        }
+        Some(format!("checks {}: passed", Vec::from_iter(passed.keys().map(ToString::to_string)).join(", ")))
+    }
+
+    /// The answer of a good landing: what is checked, who has decided, what has landed where, and what comes next.
+    pub(super) fn answer(&mut self, landed: &Landed) -> String {
+        let Location { address, is_origin, push_command, pull_command } = &landed.location;
+        let decision = self.decision.take().unwrap_or_else(|| "approved".to_owned());
+        let branch = escape::value(landed.r#ref.strip_prefix("refs/heads/").unwrap_or(&landed.r#ref));
+        let origin = if *is_origin { ", which is origin" } else { "" };
+        let lines = [
+            self.take_checks(),
+            Some(format!("{decision}; details: redlatch intent show {}", short_id(&landed.intent))),
+            Some(format!("landed {} on {branch} in {}{origin}", short_id(&landed.new), escape::value(address))),
+            push_command.as_ref().map(|it| format!("origin lacks this commit; to publish it: {}", escape::value(it))),
+            pull_command.as_ref().map(|it| format!("your branch lacks this commit; to get it: {}", escape::value(it))),
+        ];
+        lines.into_iter().flatten().map(|it| it + "\n").collect()
+    }
+}
+
+/// Who has decided, from the text of [`Step::Authorized`].
+fn decision(basis: &str) -> String {
+    if basis.ends_with(" votes opened") {
+        return "approved by the verifiers".to_owned();
+    }
+    format!("approved {}", basis.strip_prefix("approved ").unwrap_or(basis))
+}
+
+/// Shortens the ids that a hint passes to these commands.
+pub(super) fn shorten_ids(mut failure: Failure, commands: &[&str]) -> Failure {
+    let advice = failure.hint.clone().unwrap_or_default();
+    let arguments = commands.iter().flat_map(|it| advice.split(*it).skip(1));
+    let ids = arguments.filter_map(|it| it.trim_start().get(..DIGEST_DIGITS));
+    for id in ids.filter(|it| it.bytes().all(|digit| digit.is_ascii_hexdigit())) {
+        failure.text = failure.text.replace(id, &short_id(&id));
+        failure.hint = failure.hint.map(|it| it.replace(id, &short_id(&id)));
+    }
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(name: &str, state: &str) -> Progress {
+        Progress::Check(name.parse().unwrap(), state.to_owned())
+    }
+
+    #[test]
+    fn checks_that_run_again_after_a_rebase_share_one_line() {
+        let mut summary = Summary::default();
+        for _ in 0..2 {
+            for step in [check("test", "running on r1: make"), check("lint", "passed on r2 after 1 s")] {
+                assert!(summary.add(&step).is_empty());
+            }
+            assert_eq!(summary.waits_for, "check test: running on r1: make");
+            assert!(summary.add(&check("test", "passed on r1 after 9 s")).is_empty());
+            assert!(summary.add(&Progress::Rebased("a".to_owned(), "b".to_owned())).is_empty());
+        }
+        assert_eq!(summary.take_checks().unwrap(), "checks lint, test: passed");
+    }
+
+    #[test]
+    fn what_persons_must_know_prints_at_once_and_only_once() {
+        let mut summary = Summary::default();
+        summary.add(&check("test", "passed on r1"));
+        let weakened = check("test", "persons decide: a.test is removed");
+        assert_eq!(summary.add(&weakened), ["check test: passed on r1".to_owned(), weakened.to_string()]);
+        assert!(summary.add(&weakened).is_empty());
+        let mut ballot = |line: &str| summary.add(&Progress::Ballot(line.to_owned()));
+        assert_eq!(ballot("note   waiting for 1 approval"), ["waiting for 1 approval"]);
+        assert!(ballot("note   1 gate receipts received for the policy").is_empty());
+        assert!(ballot("finding   v1 git: fine").is_empty());
+    }
+
+    #[test]
+    fn names_who_has_decided() {
+        assert_eq!(decision("4 votes opened"), "approved by the verifiers");
+        assert_eq!(decision("approved by anna, ben"), "approved by anna, ben");
+        assert_eq!(decision("by policy tested"), "approved by policy tested");
+    }
+
+    #[test]
+    fn shortens_only_the_ids_of_the_named_commands() {
+        let [request, log] = ["a", "b"].map(|it| it.repeat(DIGEST_DIGITS));
+        let failure =
+            Failure::usage(format!("request {request}")).hint(format!("queue show {request}, check log {log}"));
+        let failure = shorten_ids(failure, &["queue show"]);
+        assert_eq!(failure.text, "request aaaaaaaaaaaa");
+        assert_eq!(failure.hint.unwrap(), format!("queue show aaaaaaaaaaaa, check log {log}"));
+    }
+}

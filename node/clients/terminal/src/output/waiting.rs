@@ -1,0 +1,101 @@
+//! One line in a terminal that says what a command waits for. It is redrawn with the elapsed time, and leaves no trace.
+
+use std::io::{self, IsTerminal, Write};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use redlatch_base::world::Monotonic;
+use redlatch_client::environment;
+use rustix::process::getpgrp;
+use rustix::termios::{tcgetpgrp, tcgetwinsize};
+
+/// Moves to the start of the line, and erases the line.
+const ERASE: &str = "\r\x1b[K";
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
+/// Width of a terminal that does not tell its width.
+const DEFAULT_COLUMNS: u16 = 80;
+
+static LINE: Mutex<Line> = Mutex::new(Line { text: String::new(), is_drawn: false });
+/// When the line was first drawn. The first read starts a thread that redraws it, because the command may be blocked in git.
+static STARTED: LazyLock<Monotonic> = LazyLock::new(|| {
+    thread::spawn(|| {
+        loop {
+            thread::park_timeout(REDRAW_INTERVAL);
+            lock().draw();
+        }
+    });
+    Monotonic::now()
+});
+
+/// The state of the line.
+pub(super) struct Line {
+    /// Empty if the command waits for nothing.
+    text: String,
+    is_drawn: bool,
+}
+
+impl Line {
+    fn draw(&mut self) {
+        // A job in the background would draw over the shell's prompt.
+        if self.text.is_empty() || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp()) {
+            return;
+        }
+        let columns = tcgetwinsize(io::stderr()).ok().map(|it| it.ws_col).filter(|it| *it > 0);
+        let line = fit(&self.text, STARTED.elapsed(), columns.unwrap_or(DEFAULT_COLUMNS).into());
+        let _ = io::stderr().write_all(format!("{ERASE}{line}").as_bytes());
+        self.is_drawn = true;
+    }
+}
+
+/// Shows this text in place of the last one, if standard error is a terminal that can erase a line.
+pub fn show(text: &str) {
+    if io::stderr().is_terminal() && environment::text("TERM").as_deref() != Some("dumb") {
+        let mut line = lock();
+        text.clone_into(&mut line.text);
+        line.draw();
+    }
+}
+
+/// Removes the line.
+pub fn hide() {
+    erase().text.clear();
+}
+
+/// Erases the line. It is not redrawn while the caller holds the result.
+pub(super) fn erase() -> MutexGuard<'static, Line> {
+    let mut line = lock();
+    if std::mem::take(&mut line.is_drawn) {
+        let _ = io::stderr().write_all(ERASE.as_bytes());
+    }
+    line
+}
+
+fn lock() -> MutexGuard<'static, Line> {
+    LINE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The text and the time in fewer than `columns` columns. It has only printable ASCII, whose width is certain.
+fn fit(text: &str, elapsed: Duration, columns: usize) -> String {
+    let time = match elapsed.as_secs() {
+        seconds @ ..60 => format!(" ({seconds} s)"),
+        seconds => format!(" ({} min {} s)", seconds / 60, seconds % 60),
+    };
+    let room = columns.saturating_sub(1);
+    let plain = text.chars().map(|it| if it == ' ' || it.is_ascii_graphic() { it } else { '?' });
+    plain.take(room.saturating_sub(time.len())).chain(time.chars()).take(room).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_line_keeps_its_time_and_never_wraps() {
+        let fitted = |text, seconds, columns| fit(text, Duration::from_secs(seconds), columns);
+        assert_eq!(fitted("check test: running", 3, 80), "check test: running (3 s)");
+        assert_eq!(fitted("check test: running", 75, 24), "check test (1 min 15 s)");
+        assert_eq!(fitted("a\n\u{1b}語", 0, 80), "a??? (0 s)");
+        assert_eq!(fitted("check", 0, 1), "");
+    }
+}
