@@ -332,8 +332,9 @@ impl Story {
     fn land_alone(&self) -> String {
         self.prepare_landing("alone");
         let shown = self.types("robin", LAND);
-        let intent = shown.lines().rev().find_map(|it| it.strip_prefix("intent "));
-        intent.expect("the tool prints it").trim().to_owned()
+        let details = shown.lines().find_map(|it| it.split_once("; details: redlatch "));
+        let (_, question) = details.expect("the tool prints it");
+        self.ask(question)["intent"].as_str().expect("a digest").to_owned()
     }
 
     /// Renews the certificate of a node while the agent lands three commits.

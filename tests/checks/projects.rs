@@ -49,10 +49,10 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
         clone.run("land").assert_exit(0, &[setup]);
     };
     let cached = || std::fs::read_dir(clone.organism.join("clients/runner/state/setups")).map_or(0, Iterator::count);
-    land("notes", "1", "own setup");
+    land("notes", "1", "the setup ran");
     assert_eq!(cached(), 0);
     land("notes", "2", "setup from the cache");
-    land("requirements.txt", "seven\n", "own setup");
+    land("requirements.txt", "seven\n", "the setup ran");
     assert_eq!(cached(), 1);
     land("notes", "3", "setup from the cache");
     stop(first);

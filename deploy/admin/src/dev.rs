@@ -294,7 +294,14 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
         Failure::new(ExitCode::Unavailable, text).hint("another redlatch dev uses this folder: stop it first")
     };
     let file = File::create(&path).map_err(|error| in_use(&error))?;
-    file.try_lock().map_err(|error| in_use(&error))?;
+    while let Err(error) = file.try_lock() {
+        // A client that asks whether `dev` runs holds a shared lock for a moment. Only another `dev` excludes that.
+        if !matches!(error, std::fs::TryLockError::WouldBlock) || file.try_lock_shared().is_err() {
+            return Err(in_use(&error));
+        }
+        file.unlock().map_err(|error| in_use(&error))?;
+        std::thread::yield_now();
+    }
     Ok(file)
 }
 

@@ -100,9 +100,9 @@ enum Command {
         #[command(subcommand)]
         command: admin::host::CertificateCommand,
     },
-    /// Show whether the organism works, and what is stopped.
+    /// Show whether changes can land, what waits for whom, and what is stopped.
     ///
-    /// The exit code is 2 if anything is stopped.
+    /// The tables of nodes and pins appear for a problem, or with --verbose. The exit code is 2 if anything is stopped.
     Status(status::StatusArguments),
     /// Show the source and age of each fact about the organism, and which agents are present.
     Manifest,

@@ -64,7 +64,10 @@ impl Attach {
             changed => output::lines(&Vec::from_iter(changed.iter().map(|it| ("changed", it.clone())))),
         })?;
         if !self.undo {
-            output::note(&format!("next: start {} in this project, and let it trust these settings", answer.host));
+            output::note(&format!(
+                "next: start {} in this project, and say yes if it asks whether to trust the changed files",
+                answer.host
+            ));
         }
         Ok(0)
     }

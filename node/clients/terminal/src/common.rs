@@ -84,6 +84,7 @@ impl Common {
     pub fn client(&self, subject: &str) -> Result<Client, Failure> {
         Ok(Client::open(self.client_config(subject)?)?
             .with_deadline(Duration::from_secs(self.deadline))
+            .without_waiting_for_ended_dev()
             .with_reporter(output::reporter())
             .with_older_digests(self.command_line.digests()))
     }
@@ -175,7 +176,6 @@ impl Common {
         let failure = Failure { hint, ..failure.clone() };
 
         if failure.code == ExitCode::Unavailable
-            && self.dir.is_some()
             && let Ok(config) = self.client_config("operator")
         {
             return config.with_start_hint(failure);
