@@ -183,7 +183,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "impact",
             Asks,
             brain::impact,
-            "Lists what a change reaches: dependants, tests, documents, and files that often change with it.",
+            "Lists what a change reaches: dependants, tests, documents, and related files that may need a change.",
         ),
         Operation::new(
             "remember",

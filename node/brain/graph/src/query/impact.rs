@@ -1,4 +1,4 @@
-//! `impact`: the files that a change reaches through references, and those that usually change with it.
+//! `impact`: the files that a change reaches through references, and related files that may need a change.
 //!
 //! ```text
 //!   change ─┬─▶ hops: confirmed uses ─▶ score: with history and paths ─▶ hits, the tests first
@@ -106,9 +106,9 @@ impl View<'_> {
         let is_cut = !related.hubs.is_empty() || related.name_matches().next().is_some();
         answer.verdict = Verdict::Verify;
         answer.reason = format!(
-            "references lead to {}, and {} more may need a change{}",
+            "references lead to {}, and {} may need a change{}",
             counted(related.reached.len(), "file"),
-            related.ranked.len() - related.reached.len(),
+            counted(related.ranked.len() - related.reached.len(), "related file"),
             if is_cut { "; some uses were not followed" } else { "" }
         );
         gaps.qualify(&mut answer, commits.is_none());

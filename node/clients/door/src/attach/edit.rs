@@ -224,6 +224,18 @@ mod tests {
     }
 
     #[test]
+    fn replaces_and_removes_a_server_that_lists_all_tools() {
+        let json = r#"{"mcpServers":{"redlatch":{"command":"redlatch","args":["mcp"]}}}"#;
+        let toml = "[mcp_servers.redlatch]\ncommand = \"redlatch\"\nargs = [\"mcp\"]\n";
+        let command = ["redlatch".to_owned()];
+        for (host, old) in [(Host::Claude, json), (Host::Codex, toml)] {
+            let new = server(host, old, Some(&command)).unwrap();
+            assert_eq!([r#""mcp""#, "--few-tools"].map(|it| new.matches(it).count()), [1, 1], "{new}");
+            assert_eq!(server(host, old, None).unwrap(), "");
+        }
+    }
+
+    #[test]
     fn refuses_a_file_that_a_host_could_read_in_another_way() {
         let command = ["redlatch".to_owned()];
         for text in ["[]", r#"{"mcpServers":1}"#, r#"{"mcpServers":{},"mcpServers":{}}"#, r#"{"a":1 "b":2}"#] {
