@@ -148,7 +148,7 @@ fn confirm(word: &'static str, yes: bool, verbose: bool) -> impl approve::Confir
         let short_summary = question.short_summary.as_deref().filter(|_| !verbose);
         note(&challenge_text(question, short_summary));
         if short_summary.is_some() {
-            note("you sign the whole constitution with these changes; --verbose shows it");
+            note("these are only the changes; --verbose shows the whole constitution");
         }
         if !advice.is_empty() {
             note(advice::text(advice, std::io::stderr()).trim_end());

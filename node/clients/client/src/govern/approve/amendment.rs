@@ -3,14 +3,18 @@
 //! A person signs the whole new constitution, which names the digest of its predecessor. So the predecessor and the
 //! differences determine the signed text, and a node cannot hide a difference by reporting other rules.
 
+use std::collections::BTreeSet;
+
 use redlatch_journal::summary::{summary, terms_of};
 use redlatch_types::Digest;
-use redlatch_types::records::{ActionPayload, AmendPayload, ConstitutionV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, AmendPayload, ConstitutionV1, SovereignActionIntentV1, Text};
 
 /// Says how to read the differences.
 const LEGEND: &str = "changes: + is added, - is removed, all other rules stay\n";
 /// The name of a rule about owners. The order of these rules matters, so all of them show if one changes.
 const OWNERS: &str = "owners of";
+/// The name of a line about an entry that reads like several entries.
+const AMBIGUOUS: &str = "WARNING, one entry looks like a list";
 
 /// A name and its value.
 type Term = (&'static str, String);
@@ -43,8 +47,24 @@ fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1) -> Option<String> {
         ..in_force.clone()
     });
     let shows_owners = in_force.owner_rules() != next.owner_rules();
-    let text = difference(&old, &terms(next.clone()), |name| name.starts_with(' '), shows_owners)?;
+    let mut text = difference(&old, &terms(next.clone()), |name| name.starts_with(' '), shows_owners)?;
+    for entry in ambiguous_entries(in_force).union(&ambiguous_entries(next)) {
+        text += &format!("{AMBIGUOUS}: {entry}\n");
+    }
     (!text.is_empty()).then_some(text)
+}
+
+/// The entries of lists that contain the summary's separator. Equal terms can hide a change of such an entry.
+fn ambiguous_entries(rules: &ConstitutionV1) -> BTreeSet<&Text> {
+    let mut lists = vec![&rules.webauthn_origins];
+    lists.extend(rules.relying_parties.iter().map(|it| &it.origins));
+    lists.extend(rules.protections.iter().map(|it| &it.ref_prefixes));
+    for it in &rules.checks {
+        lists.extend([&it.ref_prefixes, &it.defining_paths, &it.terms.dependency_paths, &it.terms.test_paths]);
+    }
+    let scopes = rules.plain_clauses().flat_map(|it| &it.resource_environment_scope);
+    let prefixes = scopes.chain(&rules.mission_refs).chain(&rules.reserved_resources).map(|it| &it.ref_prefix);
+    lists.into_iter().flatten().chain(prefixes).filter(|it| it.as_str().contains(", ")).collect()
 }
 
 /// The lines that differ. A rule is a term with the parts that follow it. `None` if the common rules differ in order.
@@ -79,7 +99,7 @@ fn lines(sign: &str, terms: &[Term]) -> String {
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{MAIN, World, development_genesis, id, unit_check};
-    use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
+    use redlatch_types::records::{CheckV1, Owned, OwnerRule, Owners};
 
     use super::*;
 
@@ -127,6 +147,27 @@ mod tests {
         let text = changes(&in_force(), &amended(|it| it.set_owner_rules(&rules)));
         let [first, added, last] = rules;
         assert_eq!(text, Some(format!("owners of: {first}\n+ owners of: {added}\nowners of: {last}\n")));
+    }
+
+    #[test]
+    fn shows_a_part_that_moves_to_another_check() {
+        let with_seconds = |unit, lint| {
+            let check = |name, time_limit_seconds| CheckV1 { name: id(name), time_limit_seconds, ..unit_check() };
+            amended(|it| it.checks = vec![check("unit", unit), check("lint", lint)])
+        };
+        let old = with_seconds(1, 2);
+        let next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..with_seconds(2, 1) };
+        let expected = "check: unit in repo\n-   seconds: 1\n+   seconds: 2\n\
+            check: lint in repo\n-   seconds: 2\n+   seconds: 1\n";
+        assert_eq!(changes(&old, &next).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn warns_if_two_entries_become_one_with_the_same_text() {
+        let old = amended(|it| it.checks[0].defining_paths = vec![Text::lossy("a"), Text::lossy("b")]);
+        let mut next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..old.clone() };
+        next.checks[0].defining_paths = vec![Text::lossy("a, b")];
+        assert_eq!(changes(&old, &next), Some(format!("{AMBIGUOUS}: a, b\n")));
     }
 
     #[test]
