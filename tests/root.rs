@@ -36,9 +36,9 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     sign(&stranger, &forged).assert_exit(0, &[&builds, "a new build", "RED is an absolute veto: yes"]);
     organism.tool(&["root", "bring", &forged]).assert_exit(REFUSED, &["unauthorized"]);
     sign(&root, &act).assert_exit(0, &[&builds]);
-    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is stopped"]);
     // A repeat of the act succeeds. The forged act is still refused.
-    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is stopped"]);
     assert_eq!(organism.tool(&["root", "bring", &forged]).code, Some(REFUSED));
 
     let stopped = organism.commit("stopped");
@@ -80,7 +80,7 @@ fn the_root_allows_served_passkeys(organism: &Organism) {
     drafted.assert_exit(0, &["root sign"]);
     let signed = organism.tool(&["root", "sign", &draft, "--key", &root, "--out", &act, "--yes"]);
     signed.assert_exit(0, &["can change and reset the organism"]);
-    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is stopped"]);
 }
 
 /// Adds a build to the sentinel's list. The processes go on, the sentinel with its earlier list, and
@@ -98,7 +98,7 @@ fn a_later_build_freezes_nothing(organism: &Organism, list: &str) {
     signed.assert_exit(0, &[&build, "it only adds"]);
     for _ in 0..2 {
         let brought = organism.tool(&["root", "bring", &act]);
-        brought.assert_exit(0, &["nothing is frozen"]);
+        brought.assert_exit(0, &["nothing is stopped"]);
     }
     let longer = std::fs::read(format!("{list}.new")).expect("`root draft` writes it");
     let builds = Digest::of(&longer).to_string();
@@ -183,7 +183,7 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
     let (code, said) = organism.wait_for_exit("actuator");
     assert_eq!(code, Some(REFUSED), "{said}");
     assert!(said.contains("not the one in the roster"), "{said}");
-    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is frozen"]);
+    organism.tool(&["root", "bring", &act]).assert_exit(0, &["everything is stopped"]);
     for name in ["sentinel", "v1", "v2", "v3", "v4"] {
         organism.wait_for_failure(name);
     }

@@ -357,6 +357,7 @@ fn mistaken_red(organism: &mut Organism, page: &mut Page) {
     page.is_approved(organism);
     let good = page.repeats(organism, "redlatch status", |it| it.code == Some(0));
     page.mentions("green", &good);
+    assert!(!good.out.contains("yes, in"), "the reset has lowered the grant: {good:#?}");
 }
 
 fn expired_certificate(organism: &mut Organism, page: &mut Page) {

@@ -222,7 +222,7 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     });
     clone.json("operator", "red raise --scope repository:demo --reason drill");
     eventually("the stop covers the agent", STEP_TIMEOUT, || {
-        hook(&clone, claude, "ls").err.contains("repository:demo is frozen").then_some(())
+        hook(&clone, claude, "ls").err.contains("repository:demo is stopped").then_some(())
     });
     let denied = hook(&clone, cursor, "ls");
     assert_eq!((denied.code, &denied.json()["permission"]), (Some(BLOCKED), &json!("deny")));

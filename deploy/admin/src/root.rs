@@ -9,7 +9,7 @@
 //! The root is a key that is kept offline. Only its acts can replace the sentinel, the actuator or the root itself, or
 //! give new keys to persons who can no longer decide. The draft contains the complete record, so the root's machine
 //! needs no network. An act grants no rights. It raises the organism's epoch and freezes everything until persons reset
-//! it. An act that only adds builds or repositories freezes nothing.
+//! it. An act that only adds builds or repositories stops nothing.
 
 mod additions;
 mod allowances;
@@ -353,11 +353,11 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     }
     let answer = AppliedAct { act: act.number.into(), kernel: act.kernel.digest().to_string() };
     Ok(Advised::new(answer).and(if !act.added_builds.is_empty() {
-        "nothing is frozen; now give the new list of builds to the party, then install the new build"
+        "nothing is stopped; now give the new list of builds to the party, then install the new build"
     } else if act.only_adds_pins() {
-        "nothing is frozen; now restart the sentinel with the new rules"
+        "nothing is stopped; now restart the sentinel with the new rules"
     } else {
-        "everything is frozen; sentinel, actuator and verifiers stop once and must be restarted; \
+        "everything is stopped; sentinel, actuator and verifiers stop once and must be restarted; \
              then run redlatch propose reset --cause TEXT"
     }))
 }

@@ -1,6 +1,6 @@
 //! Builds that an act of the root adds to those that the sentinel or the actuator may run, and repositories that it
 //! adds to the sentinel's rules. The act carries the text before and after, so that the journal can see that it drops no
-//! build and changes no other rule. Such an act freezes nothing.
+//! build and changes no other rule. Such an act stops nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ use redlatch_types::{Bytes, Digest, builds};
 #[derive(Args, Default)]
 pub struct Additions {
     /// Another build that the sentinel may run: the executable, or its SHA-256; may be repeated. An act that only adds
-    /// builds freezes nothing.
+    /// builds stops nothing.
     #[arg(long = "add-sentinel-build", value_name = "FILE|DIGEST", value_parser = build)]
     #[arg(requires = "sentinel_builds_file")]
     pub add_sentinel_builds: Vec<Build>,
@@ -34,7 +34,7 @@ pub struct Additions {
     #[arg(long, value_name = "FILE", requires = "add_actuator_builds")]
     pub actuator_builds_file: Option<PathBuf>,
     /// The sentinel's new policy, if its `[rules]` only allow more repositories: what `redlatch-sentinel config policy`
-    /// prints with the new configuration. An act that only adds repositories freezes nothing.
+    /// prints with the new configuration. An act that only adds repositories stops nothing.
     #[arg(long, value_name = "FILE", requires = "sentinel_policy_file")]
     pub add_sentinel_policy: Option<PathBuf>,
     /// The sentinel's policy now: what `redlatch-sentinel config policy` prints with the current configuration.

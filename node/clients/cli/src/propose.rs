@@ -102,7 +102,7 @@ enum Kind {
     Adopt(Adopt),
     /// List the builds that the parties should run. Any other build raises an alarm.
     Builds(Builds),
-    /// Reopen what a stop or an act of the root has frozen.
+    /// Reopen what a stop or an act of the root has closed.
     Reset {
         /// What went wrong, and how it was repaired.
         #[arg(long)]

@@ -60,14 +60,14 @@ pub fn root_act(summary: &str, act: &RootActV1, key: &str) -> String {
 /// What an act of the root does, and when.
 fn effect(act: &RootActV1) -> Fact<'static> {
     if act.recovery_optional.is_some() {
-        let effect = "this begins a new history: every node host must be restored with this act, everything is frozen \
+        let effect = "this begins a new history: every node host must be restored with this act, everything is stopped \
                       until persons reset it, and all unused permissions are void";
         return ("once the nodes are restored", effect);
     }
     let effect = if act.only_adds_pins() {
-        "freezes nothing: it only adds builds or repositories. The nodes refuse it if it changes anything else"
+        "stops nothing: it only adds builds or repositories. The nodes refuse it if it changes anything else"
     } else {
-        "the new kernel and roster take effect, and everything is frozen until persons reset it"
+        "the new kernel and roster take effect, and everything is stopped until persons reset it"
     };
     ("once it is submitted", effect)
 }

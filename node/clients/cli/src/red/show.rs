@@ -73,7 +73,7 @@ fn latches_text(latches: &[Latch]) -> String {
             ]
         })
         .collect();
-    let headings = ["LATCH", "RED", "LATCHED AT", "COMPLETE AT", "CLOSED AT", "FROZEN", "ORDERED BY", "REASON"];
+    let headings = ["LATCH", "RED", "LATCHED AT", "COMPLETE AT", "CLOSED AT", "STOPPED", "ORDERED BY", "REASON"];
     let table = output::table(&headings, &rows);
     format!("latches in the journal, by position:\n{table}{}", rollbacks_text(latches))
 }

@@ -450,7 +450,7 @@ fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) 
     numbers.sort();
     numbers.dedup();
     if numbers.is_empty() {
-        return Err(Failure::usage("there is nothing to reset: nothing is frozen"));
+        return Err(Failure::usage("there is nothing to reset: nothing is stopped"));
     }
     let cause = text("--cause", cause)?;
     if cause.as_str().trim().is_empty() {

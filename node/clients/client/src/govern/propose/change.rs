@@ -79,7 +79,7 @@ pub enum Change {
     Serve(ServedPaths),
     /// Accept the present head of a ref that has moved without its gate.
     Adopt(Adoption),
-    /// Reopen what a stop or an act of the root has frozen.
+    /// Reopen what a stop or an act of the root has closed.
     Reset {
         /// What went wrong, and how it was repaired.
         cause: String,

@@ -35,7 +35,7 @@ impl Client {
         let is_pending = has_pending_red(client).await?;
         let (signer, rules) = client.signer().await?;
         if rules.epoch.issuance_frozen {
-            return Ok(Some(OwnStop::Covers("everything is frozen".to_owned())));
+            return Ok(Some(OwnStop::Covers("everything is stopped".to_owned())));
         }
         let scopes = || rules.grounds.iter().flat_map(|it| &it.scopes);
         let mut reach = Reach::of_subject(&signer.subject);
@@ -44,7 +44,7 @@ impl Client {
             reach.missions.extend(missions.iter().map(|it| it.id()));
         }
         let covering = scopes().find(|it| reach.contains(it));
-        let covering = covering.map(|it| OwnStop::Covers(format!("{it} is frozen")));
+        let covering = covering.map(|it| OwnStop::Covers(format!("{it} is stopped")));
         Ok(covering.or(is_pending.then_some(OwnStop::Pending)))
     }
 }

@@ -9,9 +9,10 @@ use futures::future::join_all;
 use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
+use redlatch_journal::registry::alone_from;
 use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::records::{ActionClass, Mode, OrganismKind, RedScope};
-use redlatch_types::{Canonical, MissionNumber};
+use redlatch_types::{Canonical, MissionNumber, Name};
 
 use crate::answer::{Effect, LiveIntent, LiveIntents, Problem, QueueEntry, State, Status};
 use crate::authenticator::command_for_person;
@@ -62,7 +63,7 @@ impl Client {
         let rules = rules.as_ref();
         let client = &self.with_deadline(self.deadline().min(DETAILS_TIMEOUT));
         let (waiting, grounds) = futures::join!(fetch_waiting(client, &status), fetch_grounds(client, rules));
-        let landing = landing(&status, rules.map(Repositories::of));
+        let landing = landing(&status, rules.map(|it| Repositories::of(it, status.state_time())));
         let stops = stops(&status, grounds);
         Ok(Overview { status, landing, waiting, stops, has_dev_ended: false })
     }
@@ -74,13 +75,17 @@ struct Repositories {
     names: BTreeSet<String>,
     stopped: Vec<RedScope>,
     needs_persons: bool,
+    /// Where no agent has a usable grant to land, as after a reset.
+    without_grant: BTreeSet<String>,
 }
 
 impl Repositories {
-    fn of(rules: &InForce) -> Repositories {
-        let checked = rules.constitution.checks.iter().map(|it| &it.repository);
+    fn of(rules: &InForce, now: u64) -> Repositories {
+        let mut names = rules.gated_repositories();
+        names.extend(rules.constitution.checks.iter().map(|it| &it.repository));
         Repositories {
-            names: rules.gated_repositories().into_iter().chain(checked).map(ToString::to_string).collect(),
+            names: names.iter().map(ToString::to_string).collect(),
+            without_grant: names.iter().filter(|it| !has_grant(rules, it, now)).map(ToString::to_string).collect(),
             stopped: rules.grounds.iter().flat_map(|it| it.scopes.clone()).collect(),
             needs_persons: rules.epoch.active_mode == Mode::HumanGated,
         }
@@ -93,6 +98,16 @@ impl Repositories {
             _ => false,
         })
     }
+}
+
+/// Whether any subject can use a grant to land in this repository at state time `now`.
+fn has_grant(rules: &InForce, repository: &Name, now: u64) -> bool {
+    rules.grants.iter().any(|(grant, _)| {
+        alone_from(ActionClass::Land).is_some_and(|(tier, _)| grant.max_tier >= tier)
+            && grant.action_classes.contains(&ActionClass::Land)
+            && grant.reaches_into(repository)
+            && rules.allows_more(grant, now)
+    })
 }
 
 fn with_next(problem: &Problem) -> String {
@@ -113,10 +128,12 @@ fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
             "no, a stop blocks"
         } else if outages.iter().any(|it| it.repository == name) {
             "no, not in"
-        } else if status.state == State::Stopped {
+        } else if status.state == State::Stopped || !repositories.stopped.is_empty() {
             "only what no stop below covers, in"
         } else if repositories.needs_persons {
             "yes, after persons approve, in"
+        } else if repositories.without_grant.contains(name) {
+            "only with land --ask, because no agent has a usable grant, in"
         } else {
             "yes, in"
         }
@@ -214,16 +231,16 @@ fn waiting(
     if lines.is_empty() { vec!["nothing".to_owned()] } else { lines }
 }
 
-/// One line for each stop that persons must end: what it covers, and why.
-async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Vec<String> {
-    let Some(rules) = rules else { return Vec::new() };
+/// One line for each stop that persons must end: what it covers, and why. `None` without the rules.
+async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Vec<String>> {
+    let rules = rules?;
     let causes = join_all(rules.grounds.iter().take(LINES_MAX).map(|it| fetch_cause(client, rules, it))).await;
     let lines = rules.grounds.iter().enumerate().map(|(index, ground)| {
         let scopes = Vec::from_iter(ground.scopes.iter().map(scope_words)).join(", ");
         let cause = causes.get(index).and_then(Option::as_deref).unwrap_or("; no node has sent the reason");
         format!("{} is stopped{cause}", escape::value(&scopes))
     });
-    cut_list(lines, LINES_MAX)
+    Some(cut_list(lines, LINES_MAX))
 }
 
 fn scope_words(scope: &RedScope) -> String {
@@ -258,11 +275,12 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
     Some(format!("{by}: \"{}\"", escape::prose(&words).replace('"', "'")))
 }
 
-fn stops(status: &Status, grounds: Vec<String>) -> Vec<String> {
-    let has_grounds = !grounds.is_empty();
+fn stops(status: &Status, grounds: Option<Vec<String>>) -> Vec<String> {
+    let has_rules = grounds.is_some();
+    let mut lines = grounds.unwrap_or_default();
+    let has_grounds = !lines.is_empty();
     let problems = status.problems.iter().filter(|it| it.effect == Effect::Stopped);
     let others = problems.filter(|it| !has_grounds || it.text != NODES_HAVE_STOP);
-    let mut lines = grounds;
     lines.extend(cut_list(others.map(|it| escape::line(&it.text)), LINES_MAX));
     let misses_sentinel = |it: &Problem| it.effect == Effect::Unavailable && it.party.starts_with("sentinel/");
     let last = if has_grounds {
@@ -271,7 +289,7 @@ fn stops(status: &Status, grounds: Vec<String>) -> Vec<String> {
         "details: redlatch red show"
     } else if !status.has_majority() {
         TOO_FEW_NODES
-    } else if status.problems.iter().any(misses_sentinel) {
+    } else if !has_rules || status.problems.iter().any(misses_sentinel) {
         "unknown: the nodes have none, but the sentinel may have one"
     } else {
         "none"
@@ -328,6 +346,13 @@ mod tests {
 
         let stopped = landing(&status(State::Stopped, Vec::new()), repositories(&["repository:app"]));
         assert_eq!(stopped, ["no, a stop blocks app", "only what no stop below covers, in lib"]);
+        // The rules can be newer than the state.
+        let newer = landing(&status(State::Green, Vec::new()), repositories(&["subject:robin"]));
+        assert_eq!(newer, ["only what no stop below covers, in app, lib"]);
+
+        let lowered = repositories(&[]).map(|it| Repositories { without_grant: ["app".to_owned()].into(), ..it });
+        let only_asked = "only with land --ask, because no agent has a usable grant, in app";
+        assert_eq!(landing(&status(State::Green, Vec::new()), lowered), [only_asked, "yes, in lib"]);
     }
 
     #[test]
@@ -345,9 +370,10 @@ mod tests {
     fn a_missing_answer_reads_as_unknown() {
         let lines = waiting(None, None, None, KIND);
         assert!(lines.len() == 3 && lines.iter().all(|it| it.starts_with("unknown")), "{lines:?}");
-        assert_eq!(stops(&Status::default(), Vec::new()), [TOO_FEW_NODES]);
+        assert_eq!(stops(&Status::default(), None), [TOO_FEW_NODES]);
         let silent = Problem { party: "sentinel/s".to_owned(), ..Problem::unavailable("down", "Start it") };
-        assert!(stops(&status(State::Unavailable, vec![silent]), Vec::new())[0].starts_with("unknown"));
-        assert_eq!(stops(&status(State::Green, Vec::new()), Vec::new()), ["none"]);
+        assert!(stops(&status(State::Unavailable, vec![silent]), Some(Vec::new()))[0].starts_with("unknown"));
+        assert!(stops(&status(State::Unavailable, Vec::new()), None)[0].starts_with("unknown"));
+        assert_eq!(stops(&status(State::Green, Vec::new()), Some(Vec::new())), ["none"]);
     }
 }
