@@ -8,7 +8,7 @@ wanted="${1:-200}"
 work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cd "$work"
-export REDLATCH_DIR="$work/organism" TIMEFORMAT='%2R s'
+export REDLATCH_DIR="$work/organism" XDG_STATE_HOME="$work/state" TIMEFORMAT='%2R s'
 export GIT_{AUTHOR,COMMITTER}_NAME=bench GIT_{AUTHOR,COMMITTER}_EMAIL=bench@example.org
 
 fail() { tail "$work"/*.log >&2 && exit 1; }
@@ -23,7 +23,7 @@ git init --quiet --initial-branch main project
 cd project
 commit 0
 redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.log 2>&1 &
-await grep -qs 'redlatch.* land' ../dev.log
+await grep -qs '^ready' ../dev.log
 for number in $(seq "$wanted"); do
     commit "$number"
     redlatch -o json land --wait 600 >../answer 2>../land.log || fail

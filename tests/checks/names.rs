@@ -21,7 +21,12 @@ pub(super) fn commands_find_the_organism_of_the_clone(clone: &Checkout) {
     std::fs::create_dir(clone.folder.join("empty")).expect("writable");
     Answer::of(&mut plain(clone, "empty", "intent list")).assert_exit(0, &[]);
     clone.git("clone -q --template= ../organism/repositories/demo.git ../second-clone");
-    Answer::of(&mut plain(clone, "../second-clone", "intent list")).assert_exit(0, &[]);
+    for line in ["intent list", "red show"] {
+        let answer = Answer::of(&mut plain(clone, "../second-clone", line));
+        answer.assert_exit(0, &[]);
+        assert_eq!(answer.err.matches("using this repository's development organism in ").count(), 1, "{answer:#?}");
+    }
+    Answer::of(&mut plain(clone, "../second-clone", "--config /nowhere red show")).assert_exit(USAGE, &["/nowhere"]);
     Answer::of(&mut plain(clone, ".", "--dir /nowhere intent list")).assert_exit(USAGE, &["/nowhere"]);
     for variable in ["REDLATCH_DIR", "REDLATCH_CONFIG"] {
         Answer::of(plain(clone, ".", "intent list").env(variable, "/nowhere")).assert_exit(USAGE, &["/nowhere"]);

@@ -138,5 +138,13 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     clone.json("approver", "mission confirm m1 --yes");
     clone.run("mission watch m1").assert_exit(0, &[]);
     assert_eq!(git(&clone.organism.join("repositories/demo.git"), &["show", "main:result"]), "done");
+    clone.json("operator", "red raise --scope everything --reason test");
+    eventually("the journal has the stop", STEP_TIMEOUT, || {
+        (clone.run("-o json status").json()["state"] == "stopped").then_some(())
+    });
     stop(running);
+
+    // `dev` becomes ready although the stand-ins cannot approve.
+    clone.run("authenticator --person ben --out ../tablet").assert_exit(0, &[]);
+    stop(dev(&clone, &["--person-key", "../tablet.key"], &["adding the person ben; a stop holds that back"]));
 }

@@ -10,6 +10,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 trap 'echo "FAILED in line $LINENO: $BASH_COMMAND" >&2; tail -n 40 "$PWD".*log >&2' ERR
 set -E
 export GIT_{AUTHOR,COMMITTER}_NAME=agent GIT_{AUTHOR,COMMITTER}_EMAIL=agent@example.com GIT_CONFIG_NOSYSTEM=1
+export XDG_STATE_HOME="$work/state"
 unset CARGO_TARGET_DIR RUSTC_WRAPPER
 
 # begin NAME: enters a new repository.

@@ -30,6 +30,8 @@ pub fn command(binary: &Path) -> Command {
             command.env_remove(name);
         }
     }
+    // `redlatch dev` lists its organisms there, and must not write to the home folder.
+    command.env("XDG_STATE_HOME", std::env::current_exe().expect("the test has a path").with_file_name("state"));
     // Cargo sets this path for tests. Every git that the product starts would search it for its libraries.
     command.env_remove("LD_LIBRARY_PATH").stdin(Stdio::null());
     command

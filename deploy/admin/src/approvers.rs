@@ -22,6 +22,22 @@ pub(crate) fn in_folder(organism: &Path, client: &Client) -> Vec<SubjectId> {
     persons.map(|it| it.subject_id.clone()).filter(|it| has_authenticator(organism, it)).collect()
 }
 
+/// Those of [`in_folder`] that can still approve.
+pub(crate) fn active_in_folder(organism: &Path, client: &Client, rules: &InForce) -> Vec<SubjectId> {
+    in_folder(organism, client).into_iter().filter(|it| is_active(it, rules)).collect()
+}
+
+/// Whether the persons in the folder are enough to approve a change.
+pub(crate) fn suffice(organism: &Path, client: &Client, rules: &InForce) -> bool {
+    active_in_folder(organism, client, rules).len() as u64 >= rules.constitution.human_approvals_required.max(1)
+}
+
+/// False if the person is revoked, or if all their keys are.
+fn is_active(person: &SubjectId, rules: &InForce) -> bool {
+    rules.subjects.iter().any(|it| it.subject_id == *person && it.revoked_at_optional.is_none())
+        && rules.human_keys.iter().any(|it| it.subject_id == *person && it.revoked_at_optional.is_none())
+}
+
 fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {
     organism.join("clients").join(person.as_str()).join(authenticator::FILE).exists()
 }
@@ -35,6 +51,7 @@ pub(crate) async fn approve(
     intent: IntentDigest,
     rules: &InForce,
 ) -> Result<(), Failure> {
+    let persons = Vec::from_iter(persons.iter().copied().filter(|it| is_active(it, rules)));
     let (Some(organism), Some(first)) = (organism, persons.first()) else {
         return Ok(());
     };

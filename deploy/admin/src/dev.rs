@@ -95,7 +95,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         arguments.actions.as_deref().map(|it| it.canonicalize().map_err(FileError::io("read", it))).transpose()?;
     let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
     let crew = arguments.crew.members(folder, &environment::text)?;
-    let passkeys = arguments.shape.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
+    let mut passkeys = arguments.shape.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
     let is_new = arguments.make_or_check(&crew, operator)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;
@@ -104,8 +104,6 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let mut processes = Processes::new(folder);
     processes.start()?;
     output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
-    // Real persons approve in a console, which they open after `ready`.
-    let adds_passkeys_first = operator.client("operator").is_ok_and(|it| persons::has_stand_ins(folder, &it));
     let ready = Duration::from_secs(arguments.ready_within);
     let mut trying = pin!(trial::try_own_check(folder, operator));
     let starting = async {
@@ -115,9 +113,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         if crew::is_service(folder, RUNNER.role) {
             arguments.grow(is_new, &crew, &mut processes, operator).await?;
         }
-        if adds_passkeys_first {
-            persons::add(folder, &passkeys, operator).await?;
-        }
+        persons::add_at_start(folder, &mut passkeys, operator).await?;
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
         // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
         let trial_result = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
@@ -139,7 +135,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     if let Ok(Some(trial_result)) = started {
         let trials = trial::finish(folder, operator, trial_result, trying);
         let adding = async {
-            if !adds_passkeys_first && let Err(failure) = persons::add(folder, &passkeys, operator).await {
+            if let Err(failure) = persons::add(folder, &passkeys, operator).await {
                 output::note(&format!("warning: a passkey of --person-key is not added: {}", failure.text));
             }
         };

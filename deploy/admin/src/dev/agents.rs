@@ -90,8 +90,7 @@ async fn ready_operator(folder: &Path) -> Result<(Client, InForce), Failure> {
     let client = Common::of_folder(folder).current_client("operator").await?.with_reporter(Reporter::default());
     let rules = client.in_force().await?;
     rules.check_admission_level("an admission")?;
-    let persons = approvers::in_folder(folder, &client).len() as u64;
-    let can_approve = persons >= rules.constitution.human_approvals_required.max(1);
+    let can_approve = approvers::suffice(folder, &client, &rules);
     let obstacle = if !rules.grounds.is_empty() {
         "a stop is in force"
     } else if client.genesis.kind != OrganismKind::Development || !can_approve {

@@ -46,8 +46,8 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
 
 /// Has the persons in the folder approve an intent, and waits until it is in force.
 pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
-    let persons = approvers::in_folder(folder, client);
     let rules = client.in_force().await?;
+    let persons = approvers::active_in_folder(folder, client, &rules);
     if persons.is_empty() {
         output::note(&format!("a person must approve this change in their console: {intent}"));
         return Ok(());

@@ -19,9 +19,21 @@ use crate::found::enrolment::PartyRole;
 /// How long persons may take to approve one change in their console.
 const WAIT_SECONDS: u64 = 3_600;
 
-/// Whether `dev` itself can approve, because the folder has the keys of the stand-in persons.
-pub(super) fn has_stand_ins(folder: &Path, client: &Client) -> bool {
-    !approvers::in_folder(folder, client).is_empty()
+/// Adds the passkeys and empties the list, if the stand-ins can approve now. Otherwise the list must wait until `dev` is
+/// ready, because persons then open their console or end a stop.
+///
+/// # Errors
+/// [`Failure`] as from [`add`].
+pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<HumanKeyV1>, operator: &Common) -> Result<(), Failure> {
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let client = quiet_client(operator).await?;
+    let rules = client.in_force().await?;
+    if rules.grounds.is_empty() && approvers::suffice(folder, &client, &rules) {
+        add(folder, &std::mem::take(keys), operator).await?;
+    }
+    Ok(())
 }
 
 /// Adds each passkey that the organism lacks, and its person if that person is new. A revoked passkey stays revoked.
@@ -57,7 +69,9 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanK
         Some(_) if !is_unfinished => return Ok(()),
         _ => {}
     }
-    let approval = if has_stand_ins(folder, client) {
+    let approval = if !rules.grounds.is_empty() {
+        "a stop holds that back: see redlatch red show"
+    } else if approvers::suffice(folder, client, &rules) {
         "the stand-ins approver and deputy remain persons too"
     } else {
         "another person must approve that in their console"
@@ -79,7 +93,8 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanK
 async fn enrol_key(folder: &Path, operator: &Common, key: HumanKeyV1) -> Result<(), Failure> {
     let client = quiet_client(operator).await?;
     let shown = format!("the passkey {} of {}", key.fingerprint(), key.subject_id);
-    if let Some(known) = client.in_force().await?.human_keys.iter().find(|it| it.id() == key.id()) {
+    let rules = client.in_force().await?;
+    if let Some(known) = rules.human_keys.iter().find(|it| it.id() == key.id()) {
         if known.revoked_at_optional.is_some() {
             output::note(&format!("warning: {shown} is revoked, and stays so"));
         }
@@ -87,9 +102,9 @@ async fn enrol_key(folder: &Path, operator: &Common, key: HumanKeyV1) -> Result<
     }
     output::note(&format!("adding {shown}"));
     let intent = propose_once(&client, ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key)))).await?;
-    grow::decide(folder, &client, intent).await?;
-    if has_stand_ins(folder, &client) {
-        return Ok(());
+    if approvers::suffice(folder, &client, &rules) {
+        return grow::decide(folder, &client, intent).await;
     }
+    output::note(&format!("a person must approve this passkey in their console: {intent}"));
     await_change(&client, intent, Monotonic::now().plus(time_limit(WAIT_SECONDS))).await
 }

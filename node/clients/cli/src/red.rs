@@ -5,7 +5,6 @@ mod show;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Raised, Readings};
-use redlatch_client::escape;
 use redlatch_client::red::{self, Reading};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
@@ -57,10 +56,7 @@ fn verb(text: &str) -> Result<NegativeVerb, String> {
 
 pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
     // An operator who has forgotten `--config` must not believe that production has stopped.
-    if let Some(Ok(folder)) = &common.recorded {
-        let folder = escape::line(&folder.to_string_lossy());
-        output::note(&format!("using this clone's development organism in {folder}; for production, pass --config"));
-    }
+    common.name_recorded_organism();
     match command {
         RedCommand::Raise(arguments) => raise(arguments, common).await,
         RedCommand::Drill(arguments) => drill::run(arguments, common).await,

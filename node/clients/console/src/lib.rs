@@ -399,6 +399,7 @@ mod tests {
             verbose: false,
             command_line: Default::default(),
             recorded: None,
+            is_found_by_origin: false,
         };
         Arc::new(ConsoleContext {
             common,

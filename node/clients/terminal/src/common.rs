@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process;
+use std::sync::Once;
 use std::time::Duration;
 
 use clap::Args;
@@ -51,6 +52,9 @@ pub struct Common {
     /// The organism that the current clone records, if no option and no variable names one.
     #[arg(skip)]
     pub recorded: Option<Result<PathBuf, Failure>>,
+    /// Whether the clone has no record of its own, and has found that organism by its origin.
+    #[arg(skip)]
+    pub is_found_by_origin: bool,
 }
 
 impl Common {
@@ -65,6 +69,7 @@ impl Common {
             verbose: false,
             command_line: CommandLine::default(),
             recorded: None,
+            is_found_by_origin: false,
         }
     }
 
@@ -72,8 +77,21 @@ impl Common {
     /// only the commands that need a client.
     pub fn use_recorded_organism(&mut self) {
         if self.config.is_none() && self.dir.is_none() && !is_configured_by_variable() {
-            self.recorded = CloneRecord::around(Path::new(".")).and_then(|it| it.organism());
+            let clone = CloneRecord::around(Path::new("."));
+            self.recorded = clone.as_ref().and_then(CloneRecord::organism);
             self.dir = self.recorded.clone().and_then(Result::ok);
+            self.is_found_by_origin = self.dir.is_some() && clone.is_some_and(|it| it.folder().is_none());
+        }
+    }
+
+    /// Says once which organism the clone has found, because the user may have forgotten `--config`.
+    pub fn name_recorded_organism(&self) {
+        static NOTE: Once = Once::new();
+        if let Some(Ok(folder)) = &self.recorded {
+            let owner = if self.is_found_by_origin { "this repository's" } else { "this clone's" };
+            let folder = escape::line(&folder.to_string_lossy());
+            let text = format!("using {owner} development organism in {folder}; for production, pass --config");
+            NOTE.call_once(|| output::note(&text));
         }
     }
 
@@ -82,6 +100,9 @@ impl Common {
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
     pub fn client(&self, subject: &str) -> Result<Client, Failure> {
+        if self.is_found_by_origin && self.config.is_none() {
+            self.name_recorded_organism();
+        }
         Ok(Client::open(self.client_config(subject)?)?
             .with_deadline(Duration::from_secs(self.deadline))
             .without_waiting_for_ended_dev()

@@ -122,6 +122,7 @@ impl Services {
         note(&format!("starting an organism of {} in {}", tool.display(), folder.display()));
         let mut command = Command::new(tool);
         command.arg("dev").arg(&folder).args(options).current_dir(temporary.path());
+        command.env("XDG_STATE_HOME", temporary.path());
         let dev = Child::start("dev", command, temporary.path())?;
         let mut services = Services { dev, folder, _temporary: temporary };
         let _waiting = waiting_for("redlatch dev");

@@ -169,6 +169,7 @@ impl Office {
             command.env(format!("GIT_{role}_NAME"), "team").env(format!("GIT_{role}_EMAIL"), "team@localhost");
         }
         command.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(self.folder.path().join(place));
+        command.env("XDG_STATE_HOME", self.folder.path());
         if let Some(gitea) = &self.gitea {
             gitea.add_login(&mut command, self.folder.path());
         }
