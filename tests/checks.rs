@@ -305,7 +305,7 @@ fn persons_decide_a_redefinition_and_a_waiver(clone: &Checkout) {
     let landing = clone.landing("", "waiting for 1 approval");
     let read = clone.approve();
     assert!(read.contains("0 of 1 tries failed") && read.contains("defin"), "{read}");
-    landing.assert_exit(0, &[]);
+    landing.assert_exit(0, &["check test: persons decide: check.sh defines this check and has changed\n"]);
 
     clone.commit("waived", "");
     clone.run("land --waive lint").assert_exit(2, &["no check named lint"]);

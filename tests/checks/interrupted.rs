@@ -21,16 +21,18 @@ fn a_repeated_land_continues_its_open_intent_and_persons_approve_once() {
     let commit = clone.commit("check.sh", &format!("echo begin\n{SCRIPT}"));
     assert!(!interrupt(&clone, "--waive test"));
     assert!(!interrupt(&clone, ""), "the first intent waives a check");
-    clone.run("land --wait 1").assert_exit(INDETERMINATE, &[CONTINUES, "may still commit"]);
+    clone.run("land --wait 1").assert_exit(INDETERMINATE, &[CONTINUES, "may still commit", "--intent"]);
     clone.approve();
     let landed = clone.run("land --wait 60");
     landed.assert_exit(0, &[CONTINUES]);
+    clone.run("land").assert_exit(REFUSED, &["there is nothing to land"]);
     assert!(!landed.err.contains("reserved"), "{landed:#?}");
     assert_eq!(clone.landed("main"), commit);
 
     clone.git("reset -q --hard HEAD~");
     clone.commit("behind", "");
     assert!(!interrupt(&clone, "--rebase --waive test"));
+    clone.run("land --wait 1 --rebase --waive test").assert_exit(INDETERMINATE, &["run the same command again"]);
     clone.approve();
     clone.run("land --wait 60 --rebase --waive test").assert_exit(0, &[CONTINUES]);
     assert_eq!(clone.landed("main~"), commit);

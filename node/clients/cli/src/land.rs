@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_client::answer::{Landed, Location};
 use redlatch_client::lookup::ShortId;
-use redlatch_client::{Client, FailureCause, Progress, Reporter, Unsuccessful, land, mission};
+use redlatch_client::{Client, Failure, FailureCause, Progress, Reporter, Unsuccessful, land, mission};
 use redlatch_terminal::output::{self, Format, progress, waiting};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::records::LandingMethod;
@@ -97,9 +97,11 @@ pub(crate) struct Land {
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     let client = common.client("agent")?;
+    let makes_commit = arguments.makes_commit();
+    let correct_hint = |failure| if makes_commit { repeat_without_id(failure) } else { failure };
     if common.verbose || common.output == Format::Json {
-        let client = client.with_reporter(reporter(arguments.rebase || arguments.revert.is_some()));
-        return land_with(&client, arguments, common, None).await;
+        let client = client.with_reporter(reporter(makes_commit));
+        return land_with(&client, arguments, common, None).await.map_err(correct_hint);
     }
     let mut commands = vec!["intent show", "queue show", "--intent"];
     if arguments.lands_head() {
@@ -109,15 +111,30 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     let summary = Arc::new(Mutex::new(Summary::default()));
     let client = client.with_reporter(short_reporter(Arc::clone(&summary)));
     let done = land_with(&client, arguments, common, Some(&*summary)).await;
-    done.map_err(|failure| summary::shorten_ids(failure, &commands))
+    done.map_err(|failure| summary::shorten_ids(correct_hint(failure), &commands))
+}
+
+/// Replaces the advice to continue with an id. Without an id, the same command makes the same commit and finds its intent.
+fn repeat_without_id(mut failure: Failure) -> Failure {
+    for advice in ["continue with redlatch land … --intent", "run it again with --event-id"] {
+        if let Some((first, _)) = failure.hint.as_deref().and_then(|it| it.split_once(advice)) {
+            failure.hint = Some(format!("{first}run the same command again to continue"));
+        }
+    }
+    failure
 }
 
 impl Land {
+    /// Whether the command makes the commit that lands. Then it takes neither `--intent` nor `--event-id`.
+    fn makes_commit(&self) -> bool {
+        self.rebase || self.revert.is_some()
+    }
+
     /// Whether the checks run on the commit among whose logs `check log` looks for a short id.
     fn lands_head(&self) -> bool {
         let is_default_repository = self.repo.is_none() && self.repository.is_none() && self.source == Path::new(".");
-        let is_head = self.commit == "HEAD" && self.pull_request.is_none() && self.revert.is_none() && !self.rebase;
-        is_default_repository && is_head
+        let is_built = self.makes_commit() || self.merge || self.squash || self.pull_request.is_some();
+        is_default_repository && self.commit == "HEAD" && !is_built
     }
 }
 

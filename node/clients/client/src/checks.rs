@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
 use redlatch_types::event::Event;
-use redlatch_types::records::{GateReceiptV1, candidate_digest};
+use redlatch_types::records::{GateReceiptV1, LandingNote, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 
 use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
@@ -62,14 +62,14 @@ impl Client {
 
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
-            let plain = receipt.iter().flat_map(|it| it.plain_findings()).map(str::to_owned);
-            let weakenings = receipt.iter().flat_map(|it| it.weakenings()).map(|it| it.to_string());
+            let plain = receipt.iter().flat_map(result_findings).map(str::to_owned);
+            let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
             tries.push(CheckTry {
                 number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
                 check,
                 state,
                 runner: Some(runner).filter(|it| !it.is_empty()),
-                findings: plain.chain(weakenings).collect(),
+                findings: plain.chain(reasons).collect(),
                 log_digest: receipt.as_ref().map(|it| it.verdict_and_findings.log_digest.to_string()),
             });
         };
@@ -136,6 +136,18 @@ impl Client {
 pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
     let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
     Some(signed.record().clone())
+}
+
+/// What a runner has found, without the [reasons for persons](reasons_for_persons).
+pub(crate) fn result_findings(receipt: &GateReceiptV1) -> impl Iterator<Item = &str> {
+    let redefinition_end = LandingNote::redefining_finding("");
+    receipt.plain_findings().filter(move |it| !it.ends_with(redefinition_end.as_str()))
+}
+
+/// Why persons decide a landing with this receipt, if its check has passed.
+pub(crate) fn reasons_for_persons(receipt: &GateReceiptV1) -> impl Iterator<Item = LandingNote> {
+    let redefinition = receipt.redefinition().filter(|_| receipt.check_optional.is_some());
+    redefinition.into_iter().chain(receipt.weakenings())
 }
 
 /// The ref of the archive for this log. The log's file in that commit is named by the digest.

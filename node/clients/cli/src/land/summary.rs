@@ -32,6 +32,8 @@ pub(super) struct Summary {
     passed: BTreeMap<Name, String>,
     /// Who has decided.
     decision: Option<String>,
+    /// Who has declined, and why. A refusal names them itself, so only a good landing prints them.
+    declines: BTreeSet<String>,
     printed: BTreeSet<String>,
 }
 
@@ -56,6 +58,10 @@ impl Summary {
             Progress::Queued(_) => "waiting in the queue".to_owned(),
             Progress::WaitingForPersons(_) => WAITS_FOR_PERSONS.to_owned(),
             Progress::Step(_, Step::Frozen(_)) if self.waits_for != WAITS_FOR_PERSONS => WAITS_FOR_DECISION.to_owned(),
+            Progress::Step(_, Step::Declined(text)) => {
+                self.declines.insert(escape::line(text));
+                format!("{WAITS_FOR_PERSONS}; {text}")
+            }
             Progress::Step(_, Step::Authorized(basis)) => {
                 self.decision = Some(decision(basis));
                 "approved; waiting for the branch to move".to_owned()
@@ -83,7 +89,7 @@ impl Summary {
         }
         self.running.remove(name);
         self.waits_for = self.running.values().next().map_or(WAITS_FOR_DECISION, String::as_str).to_owned();
-        if !state.starts_with("passed ") || state.contains("persons decide") {
+        if !state.starts_with("passed ") {
             return Some(line);
         }
         self.passed.insert(name.clone(), line);
@@ -102,7 +108,9 @@ impl Summary {
     /// The answer of a good landing: what is checked, who has decided, what has landed where, and what comes next.
     pub(super) fn answer(&mut self, landed: &Landed) -> String {
         let Location { address, is_origin, push_command, pull_command } = &landed.location;
-        let decision = self.decision.take().unwrap_or_else(|| "approved".to_owned());
+        let approval = self.decision.as_deref().unwrap_or("approved");
+        let decision =
+            Vec::from_iter([approval].into_iter().chain(self.declines.iter().map(String::as_str))).join("; ");
         let branch = escape::value(landed.r#ref.strip_prefix("refs/heads/").unwrap_or(&landed.r#ref));
         let origin = if *is_origin { ", which is origin" } else { "" };
         let lines = [
@@ -169,6 +177,13 @@ mod tests {
         assert_eq!(ballot("note   waiting for 1 approval"), ["waiting for 1 approval"]);
         assert!(ballot("note   1 gate receipts received for the policy").is_empty());
         assert!(ballot("finding   v1 git: fine").is_empty());
+    }
+
+    #[test]
+    fn a_decline_is_left_to_the_refusal() {
+        let mut summary = Summary::default();
+        assert!(summary.add(&Progress::Step(7, Step::Declined("declined by bob".to_owned()))).is_empty());
+        assert_eq!(summary.waits_for, "waiting for persons; declined by bob");
     }
 
     #[test]

@@ -107,6 +107,14 @@ pub fn short_line(progress: &Progress) -> Option<String> {
     })
 }
 
+/// The text of a refusal without the journal position that ends its first line.
+pub fn without_position(text: &str) -> String {
+    let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+    let parts = first.strip_suffix(')').and_then(|it| it.rsplit_once(" (position "));
+    let cause = parts.filter(|(_, position)| position.parse::<u64>().is_ok()).map_or(first, |(cause, _)| cause);
+    format!("{cause}{rest}")
+}
+
 /// Makes this command's progress short, if standard output and standard error are terminals. The caller must call
 /// [`finish`] at the end of the command.
 pub fn shorten_in_terminal(accepts_event_id: bool) {
@@ -211,6 +219,12 @@ mod tests {
         assert_eq!(step(Step::Committed(MarkerNumber(1))), None);
         assert_eq!(short_line(&Progress::SentBefore(7)).unwrap(), "sent before: this is the first outcome");
         assert_eq!(short_line(&Progress::Notice("warning: a".to_owned())).unwrap(), "warning: a");
+    }
+
+    #[test]
+    fn a_refusal_loses_only_its_position() {
+        assert_eq!(without_position("declined (position 7)\n  rejected by v1"), "declined\n  rejected by v1");
+        assert_eq!(without_position("declined (position unclear)"), "declined (position unclear)");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
 use super::plan::{Caller, Plan};
 use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
-use crate::checks::{log_end, read_log, receipt_in};
+use crate::checks::{log_end, read_log, reasons_for_persons, receipt_in, result_findings};
 use crate::client::request::Request;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::Cause;
@@ -269,13 +269,12 @@ impl<'a> Collector<'a> {
 
     /// Notes what a passed receipt says about the landing.
     fn note(&mut self, check: &CheckV1, receipt: GateReceiptV1) {
-        for reason in receipt.weakenings() {
+        for reason in reasons_for_persons(&receipt) {
             self.checked.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
             self.caller.client.report(Progress::Check(check.name.clone(), text));
         }
         if let Some(checked) = receipt.check_optional {
-            self.checked.is_for_persons |= checked.is_redefined;
             self.scopes.extend(checked.blocks);
         }
     }
@@ -335,7 +334,7 @@ fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) 
     let found = &receipt.verdict_and_findings;
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
     let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
-    let sentences = Vec::from_iter(receipt.plain_findings());
+    let sentences = Vec::from_iter(result_findings(receipt));
     format!("on {runner} after {seconds} s{again}: {}", sentences.join("; "))
 }
 
