@@ -173,7 +173,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
     for _ in 0..2 {
         let alone = ["approve", &intent, "--yes", "--wait", "2"];
         let alone = organism.tool_as("approver", &[], &alone);
-        alone.assert_exit(UNAVAILABLE, &["1 of 2 persons have approved"]);
+        alone.assert_exit(UNAVAILABLE, &["approval accepted: 1 more needed"]);
     }
     // The journal has recorded the first approval, so the second one completes the decision.
     let approved = organism.approve("deputy", &intent);

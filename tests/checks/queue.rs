@@ -170,7 +170,7 @@ fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
     try_to_approve(clone, &waiting).assert_exit(2, &["is a landing request", &text(&review["intent"])]);
     until(clone, &detach(clone, "--rebase", "f", ""), "landed");
     assert_eq!(until(clone, &waiting, "persons")["intent"], review["intent"]);
-    try_to_approve(clone, &text(&review["intent"])).assert_exit(0, &["1 of 1", "the change is approved"]);
+    try_to_approve(clone, &text(&review["intent"])).assert_exit(0, &["the last one needed", "the change is approved"]);
     let last = until(clone, &waiting, "landed");
     assert_ne!(last["commit"], review["commit"]);
     assert_eq!(clone.json("agent", &format!("intent show {}", text(&review["intent"])))["state"], "spent");

@@ -154,7 +154,7 @@ enum Command {
         #[command(subcommand)]
         command: key::KeyCommand,
     },
-    /// Show who may do what: mode, subjects, grants, persons' keys, and what a stop has frozen.
+    /// Show who may do what: mode, subjects, grants, persons' keys, and what is stopped.
     Governance,
     /// Show the cases and errors of agents and reviewers, and what each lacks; mark a landing as wrong.
     Autonomy(autonomy::AutonomyArguments),

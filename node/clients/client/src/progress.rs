@@ -148,9 +148,10 @@ impl fmt::Display for Progress {
             Progress::ProposingAgain(cause) => write!(f, "proposing the landing again: {cause}"),
             Progress::RetryingPush(cause) => write!(f, "retrying the push: {cause}"),
             Progress::Pushed => f.write_str("pushed: the git gate accepted it"),
-            Progress::Approved { persons, required } => {
-                write!(f, "approval accepted: {persons} of {required} persons have approved")
-            }
+            Progress::Approved { persons, required } => match required.saturating_sub(*persons) {
+                0 => f.write_str("approval accepted: it was the last one needed"),
+                missing => write!(f, "approval accepted: {missing} more needed"),
+            },
             Progress::CommitNamed(name, id) => write!(f, "{} is commit {id}", escape::value(name)),
             Progress::Read(source, result) => {
                 write!(f, "read from {}: {result}", escape::value(source))

@@ -184,9 +184,10 @@ impl Common {
         if self.output == Format::Json {
             output::print_failure(&failure, None::<&Failed>);
         }
+        let text = if self.verbose { failure.text } else { output::progress::without_position(&failure.text) };
         let shown = exit::Failure {
             code: failure.code,
-            text: escape::lines(&failure.text),
+            text: escape::lines(&text),
             hint: failure.hint.as_deref().map(escape::lines),
         };
         shown.report()
