@@ -424,9 +424,16 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     organism.start_again(leader);
 
     commit_held_test(&organism, &clone, "b");
-    let landing = clone.landing("", "running on second");
-    organism.propose_and_approve(&["check", "test", "--command", "sh ./check.sh"]);
+    let mut landing = clone.landing("", "running on second");
+    let setup = format!("until [ -e {} ]; do sleep 0.1; done", organism.path("signals/setup"));
+    organism.propose_and_approve(&["check", "test", "--command", "sh ./check.sh", "--setup", &setup]);
     second.wait_for_metric("redlatch_runner_jobs_total{end=\"cancelled\"} 1");
+    let setup_line = format!("running the setup on second: {setup}");
+    landing.wait_for(&setup_line);
+    organism.file("signals/setup", "");
+    eventually("the command follows the setup", STEP_TIMEOUT, || {
+        landing.0.output().rsplit_once(&setup_line)?.1.contains("running on second: sh ./check.sh").then_some(())
+    });
     organism.file("signals/b", "");
     landing.assert_exit(0, &["sh ./check.sh"]);
 

@@ -41,6 +41,7 @@ struct Runner {
     name: SubjectId,
     heard_at: Monotonic,
     jobs: Vec<Vec<u8>>,
+    in_setup: Vec<Vec<u8>>,
     skipped: Vec<Vec<u8>>,
     announcement: Option<v1::Announcement>,
 }
@@ -205,7 +206,10 @@ impl Dispatch {
         } else {
             None
         };
+        let mut in_setup = request.in_setup;
         if let Some(job) = next {
+            // A job begins with its setup, if it has one.
+            in_setup.push(job.id.0.to_vec());
             self.last_turn += 1;
             self.turns.insert(job.subject.clone(), self.last_turn);
             jobs.push(job.id.0.to_vec());
@@ -215,6 +219,7 @@ impl Dispatch {
             name: name.clone(),
             heard_at: now,
             jobs,
+            in_setup,
             skipped: request.skipped,
             announcement: request.announcement,
         };
@@ -226,10 +231,11 @@ impl Dispatch {
         }
     }
 
-    /// The runner that runs a job.
-    pub(crate) fn runner_of(&self, job: &Digest) -> Option<&SubjectId> {
-        let mut runners = self.alive();
-        Some(&runners.find(|it| it.jobs.iter().any(|id| id[..] == job.0))?.name)
+    /// The runner that runs a job, and whether the job is in its setup there.
+    pub(crate) fn runner_of(&self, job: &Digest) -> Option<(&SubjectId, bool)> {
+        let has_job = |ids: &[Vec<u8>]| ids.iter().any(|id| id[..] == job.0);
+        let runner = self.alive().find(|it| has_job(&it.jobs))?;
+        Some((&runner.name, has_job(&runner.in_setup)))
     }
 
     /// The runners that have not skipped a job.

@@ -69,7 +69,8 @@ pub(super) fn checks<E: Engine>(
 fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::CheckJob {
     let governance = authority.governance.as_ref();
     let check = governance.and_then(|it| it.requested_check(&job.request));
-    let running = dispatch.runner_of(&try_id(job));
+    let (running, is_in_setup) = dispatch.runner_of(&try_id(job)).unzip();
+    let has_setup = check.is_some_and(|it| it.terms.setup_optional.is_some());
     let state = match &job.result {
         None if authority.open_check(job).is_none() => "void",
         None if running.is_some() => "running",
@@ -95,6 +96,7 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
         receipt: job.result.as_ref().map(|it| it.receipt.to_canonical()).unwrap_or_default(),
         stopped_by: stop.map_or("", |it| it.code()).to_owned(),
         has_runner: dispatch.willing(&try_id(job)).into_iter().any(may_run),
+        is_in_setup: state == "running" && has_setup && is_in_setup == Some(true),
     }
 }
 
@@ -161,6 +163,9 @@ fn work_now<E: Engine>(
     let mut named = request.running.iter().chain(&request.skipped);
     if named.clone().count() > NAMED_JOBS_MAX || named.any(|it| it.len() != 32) {
         return Err(NoAnswer::Invalid.status(format!("name at most {NAMED_JOBS_MAX} jobs, each by 32 bytes")));
+    }
+    if request.in_setup.len() > request.running.len() || request.in_setup.iter().any(|it| it.len() != 32) {
+        return Err(NoAnswer::Invalid.status("only a running job can be in its setup".to_owned()));
     }
     if request.announcement.as_ref().is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX) {
         return Err(NoAnswer::Invalid.status(format!("an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes")));

@@ -42,6 +42,11 @@ pub trait Worker: Send + Sync + 'static {
         None
     }
 
+    /// Whether the leader should show a running job as being in its setup. Must be false below feature level 11.
+    fn is_in_setup(&self, _job: &Kind) -> bool {
+        false
+    }
+
     /// Runs a job and reports its result. Returns whether it has passed, or why the journal has no result.
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>>;
 }
@@ -49,8 +54,7 @@ pub trait Worker: Send + Sync + 'static {
 /// A running job. It ends when this is dropped.
 struct Job {
     task: JoinHandle<Result<bool, String>>,
-    /// How long the job is skipped if it ends without a result.
-    skip_time: Duration,
+    kind: Kind,
 }
 
 impl Drop for Job {
@@ -59,6 +63,7 @@ impl Drop for Job {
     }
 }
 
+/// How long a job is skipped if it ends without a result.
 fn skip_time(job: &Kind) -> Duration {
     let starts_program = |it: DutyKind| it.gives_verdict() || it == DutyKind::Prepare;
     match job {
@@ -113,12 +118,15 @@ impl Pull {
         let mut answered_at = Monotonic::now();
         loop {
             self.collect_ended().await;
+            let in_setup = self.running.iter().filter(|(_, job)| self.worker.is_in_setup(&job.kind));
+            let in_setup = in_setup.map(|(id, _)| id.clone()).collect();
             let request = v1::WorkRequest {
                 instance: self.instance.0.to_vec(),
                 running: self.running.keys().cloned().collect(),
                 skipped: self.skipped.keys().take(SKIPPED_MAX).cloned().collect(),
                 has_room: self.running.len() < self.slots,
                 announcement: self.worker.announcement(),
+                in_setup,
             };
             let has_duties = request.announcement.is_some() && !self.running.is_empty();
             let asked_at = Monotonic::now();
@@ -151,7 +159,7 @@ impl Pull {
                 Err(reason) => {
                     tracing::warn!(reason, "left a job to other runners");
                     self.unreported.increment();
-                    self.skipped.insert(id, Monotonic::now().plus(job.skip_time));
+                    self.skipped.insert(id, Monotonic::now().plus(skip_time(&job.kind)));
                 }
             }
         }
@@ -174,8 +182,8 @@ impl Pull {
         self.ended = ended;
         if let Some(v1::Job { id, kind: Some(kind) }) = answer.job.filter(|_| self.running.len() < self.slots) {
             let worker = Arc::clone(&self.worker);
-            let skip_time = skip_time(&kind);
-            self.running.insert(id, Job { task: world::spawn(async move { worker.run(kind).await }), skip_time });
+            let job = kind.clone();
+            self.running.insert(id, Job { task: world::spawn(async move { worker.run(job).await }), kind });
         }
     }
 }

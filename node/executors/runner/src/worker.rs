@@ -1,8 +1,8 @@
 //! The jobs of the real process, and the filling of its caches.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -12,6 +12,7 @@ use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_histo
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::job::Kind;
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
 use tokio::sync::{Notify, watch};
@@ -20,7 +21,7 @@ use crate::config::RunnerConfig;
 use crate::measure::Measuring;
 use crate::probes;
 use crate::pull::Worker;
-use crate::sandbox::Bubblewrap;
+use crate::sandbox::{Bubblewrap, IN_SETUP};
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.
 const RULES_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,6 +51,8 @@ pub struct ClientWorker {
     /// The last passed job for each cache, the latest one last. Its commit may land.
     passed: Mutex<Vec<Passed>>,
     recent: RecentResults,
+    /// Whether each running check is in its setup, by its index key.
+    in_setup: Mutex<BTreeMap<Vec<u8>, Weak<AtomicBool>>>,
     busy: AtomicUsize,
     /// Notified when a job ends without a result.
     job_failed: Notify,
@@ -87,6 +90,7 @@ impl ClientWorker {
             measuring,
             passed: Mutex::default(),
             recent: RecentResults::default(),
+            in_setup: Mutex::default(),
             busy: AtomicUsize::new(0),
             job_failed: Notify::new(),
             cache_due: Notify::new(),
@@ -115,9 +119,21 @@ impl ClientWorker {
         }
     }
 
+    /// The flag that says whether a check is in its setup. The checkout before the setup counts too.
+    fn setup_flag(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<AtomicBool> {
+        let flag = Arc::new(AtomicBool::new(proven.job.check.terms.setup_optional.is_some()));
+        // Below this level, a node may refuse a call that names a setup.
+        if proven.feature_level >= TEAM_LEVEL {
+            let mut flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
+            flags.retain(|_, it| it.strong_count() > 0);
+            flags.insert(key, Arc::downgrade(&flag));
+        }
+        flag
+    }
+
     async fn check(&self, key: Vec<u8>) -> Result<bool, Failure> {
         let begun = Monotonic::now();
-        let mut proven = self.client.proven_job(key).await?;
+        let mut proven = self.client.proven_job(key.clone()).await?;
         proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
         proven.recent = self.recent.clone();
         let check = &proven.job.check;
@@ -130,6 +146,7 @@ impl ClientWorker {
                 world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository))).await;
             self.client.run_check(&proven, &self.sandbox).await
         };
+        let run = IN_SETUP.scope(self.setup_flag(key, &proven), Box::pin(run));
         let verdict = within(check.time_limit_seconds, run).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
@@ -308,6 +325,14 @@ pub(crate) async fn current_nodes(client: &Client) -> Nodes {
 impl Worker for ClientWorker {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(current_nodes(&self.client))
+    }
+
+    fn is_in_setup(&self, job: &Kind) -> bool {
+        let Kind::Check(key) = job else {
+            return false;
+        };
+        let flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
+        flags.get(key).and_then(Weak::upgrade).is_some_and(|it| it.load(Ordering::Relaxed))
     }
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {

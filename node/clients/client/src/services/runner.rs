@@ -72,6 +72,8 @@ pub struct ProvenJob {
     runner_keys: Vec<PublicKey>,
     /// Whether the journal and the verifiers have the rules of feature level 11 about weakened tests.
     lists_all: bool,
+    /// The feature level of the journal when the job was read.
+    pub feature_level: u64,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
@@ -334,6 +336,7 @@ impl Client {
             protection: rules.constitution.protection_of(&job.check.repository),
             runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
             lists_all: rules.feature_level >= TEAM_LEVEL || job.check.has_options(),
+            feature_level: rules.feature_level,
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,

@@ -63,6 +63,11 @@ const END_TIME_LIMIT: Duration = Duration::from_secs(120);
 /// Is 1 if a program needs an AppArmor profile to use a user namespace.
 const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
 
+tokio::task_local! {
+    /// Whether the last program that a job has started is a setup.
+    pub(crate) static IN_SETUP: Arc<AtomicBool>;
+}
+
 /// A check, or the program of a worker or reviewer.
 pub(crate) struct Program {
     /// The checkout. The command cannot change it.
@@ -287,6 +292,7 @@ impl Bubblewrap {
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
+        let _ = IN_SETUP.try_with(|it| it.store(program.is_setup, Ordering::Relaxed));
         // A setup is observed by the times of all files, and an overlay would have to copy each one for that.
         let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
         let end = self.supervise(Program { has_overlay, ..program }).await;

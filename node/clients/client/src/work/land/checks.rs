@@ -281,13 +281,13 @@ impl<'a> Collector<'a> {
 
     /// Reports the state of a check when it changes, and now and then while it lasts.
     fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
-        let state = match job.runner.as_str() {
-            "" => "waiting for a runner".to_owned(),
-            runner => {
+        let setup = check.terms.setup_optional.as_ref().filter(|_| job.is_in_setup);
+        let state = match (job.runner.as_str(), setup) {
+            ("", _) => "waiting for a runner".to_owned(),
+            (runner, Some(setup)) => crate::escape::line(&format!("running the setup on {runner}: {setup}")),
+            (runner, None) => {
                 let what = check.terms.ci_optional.as_ref().map_or(check.command.to_string(), ToString::to_string);
-                // A runner does not report when the setup ends, or whether it has the result in its cache.
-                let setup = if check.terms.setup_optional.is_some() { "the setup if needed, then " } else { "" };
-                format!("running on {}: {setup}{what}", crate::escape::line(runner))
+                format!("running on {}: {what}", crate::escape::line(runner))
             }
         };
         let last = self.reported.get(&check.name);
