@@ -125,6 +125,7 @@ fn a_restarted_server_finishes_the_landing_that_persons_have_approved() {
     eventually("it lands without a call", STEP_TIMEOUT, || (clone.landed("main") == commit).then_some(()));
     let done = restarted.until("wait", &waiting["next"]["arguments"], "has landed");
     assert_eq!(done["untrusted_data"]["intent"], *intent);
+    assert_eq!(done["untrusted_data"]["progress"], "landed");
     assert_eq!(restarted.until("land", &json!({}), "has landed"), done);
 
     assert_eq!(ingress(&organism, intent), Ingress::Mcp);
@@ -236,7 +237,9 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     assert!(mcp.lists("mission_update") && !mcp.lists("remember"));
     let status = mcp.call("status", &json!({}));
     assert_eq!(status["state"], "unavailable", "{status:#}");
-    assert_eq!(status["untrusted_data"]["facts"][0]["freshness"], "unknown");
+    assert!(status["untrusted_data"]["stops"] == "unknown" && status["untrusted_data"]["facts"].is_null());
+    let whole = mcp.call("status", &json!({ "manifest": true }));
+    assert_eq!(whole["untrusted_data"]["facts"][0]["freshness"], "unknown");
     mcp.until("more", &json!({ "tool": "remember" }), "input_schema");
     mcp.until("more", &json!({ "tool": "remember", "arguments": { "text": "outage" } }), DONE);
     let notes = mcp.until("recall", &json!({}), "outage");

@@ -141,15 +141,15 @@ impl Calibration {
 impl Measurement {
     fn hit_rate(&self, verdict: Verdict) -> HitRate {
         let tasks = self.act.0 + self.verify.0 + self.abstain.0;
-        let ((answers, hits), had) = match verdict {
-            Verdict::Act => (self.act, "had"),
-            Verdict::Verify => (self.verify, "had"),
-            Verdict::Abstain => (self.abstain, "would have had"),
+        let ((answers, hits), files) = match verdict {
+            Verdict::Act => (self.act, "files"),
+            Verdict::Verify => (self.verify, "files"),
+            Verdict::Abstain => (self.abstain, "guesses"),
         };
         let percent = (answers >= ANSWERS_MIN).then(|| 100 * hits / answers);
         let given = format!("{answers} of {tasks} earlier commits got `{}`", verdict.word());
         let text = match percent {
-            Some(percent) => format!("{percent} % ({given}, and {hits} {had} a changed file among the first five)"),
+            Some(percent) => format!("{percent} % right ({given}; for {hits}, one of the best five {files} was right)"),
             None => format!("not known, because only {given}"),
         };
         HitRate { tasks, answers, hits, percent, text }

@@ -64,6 +64,11 @@ impl Attach {
             changed => output::lines(&Vec::from_iter(changed.iter().map(|it| ("changed", it.clone())))),
         })?;
         if !self.undo {
+            let layout = self.host.layout();
+            output::note(&format!(
+                "you may commit {}, but not {}: it names paths of this machine",
+                layout.instructions, layout.servers
+            ));
             output::note(&format!(
                 "next: start {} in this project, and say yes if it asks whether to trust the changed files",
                 answer.host

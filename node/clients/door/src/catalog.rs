@@ -86,7 +86,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "status",
             Reads,
             inspect::status,
-            "Says whether you may work, and what to do next. Names your branch, its checks and the queue, and then the state of the services.",
+            "Says whether you may work, and what to do next. Names your branch, its checks, the queue, and any stop or problem.",
         ),
         Operation::new(
             "land",
@@ -110,7 +110,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "wait",
             Continues,
             operations::wait,
-            "Waits for a landing or a call, or until it is your turn in a mission. Call it again while the state is waiting.",
+            "Waits for the result of `land` or `call`, or for your next step in a mission. Repeat it while the state is waiting.",
         ),
         Operation::new(
             "withdraw",
@@ -165,7 +165,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "north",
             Asks,
             brain::north,
-            "Says where to start a task: the best files and symbols, with notes and locks. If the verdict is abstain, it does not know.",
+            "Says where to start a task: the best files and symbols, notes on them, and who works on them. If the verdict is abstain, it does not know.",
         ),
         Operation::new(
             "seek",

@@ -157,7 +157,9 @@ impl ServerHandler for Tools {
         request: CallToolRequestParams,
         _: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let arguments = request.arguments.unwrap_or_default();
+        let mut arguments = request.arguments.unwrap_or_default();
+        let is_short_status =
+            self.needs.is_some() && request.name == few::STATUS && !few::take_manifest(&mut arguments);
         let asked = match (catalog::find(&request.name), self.needs) {
             (Some(operation), _) => Ok((operation, Some(arguments))),
             (None, Some(needs)) if request.name == few::MORE => needs.read_more(arguments),
@@ -170,6 +172,9 @@ impl ServerHandler for Tools {
         };
         if let Some(needs) = self.needs {
             needs.redirect(&mut reply.next);
+        }
+        if is_short_status {
+            reply = reply.map(|it| few::short_status(&it));
         }
         reply.untrusted_data.iter_mut().for_each(digests::shorten);
         let result = match reply.code {

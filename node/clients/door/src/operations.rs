@@ -22,11 +22,11 @@ use crate::words::{Digits, Key, Mission, parse, usage};
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wait {
-    /// The landing, as `land` has named it.
+    /// The `landing` in the answer of `land`.
     landing: Option<Key>,
-    /// The mission, such as m7.
+    /// Only if you were given a mission (a tracked task): its name, such as m7.
     mission: Option<Mission>,
-    /// The `intent` in the answer to a call.
+    /// The `intent` in the answer of `call`.
     call: Option<Digits>,
 }
 

@@ -89,7 +89,7 @@ impl View<'_> {
         }
         if !unknown.is_empty() {
             answer.verdict = if places.is_empty() { Verdict::Abstain } else { Verdict::Verify };
-            answer.reason = format!("{} that the brain could read", self.unknown(&some_of(unknown)));
+            answer.reason = format!("{} that the code index could read", self.unknown(&some_of(unknown)));
         }
         Ok(answer)
     }

@@ -18,8 +18,32 @@ use crate::words::usage;
 
 /// The name of the tool that reaches all tools outside the list.
 pub(super) const MORE: &str = "more";
-const ABOUT_MORE: &str = "Reaches redlatch's other tools, such as `remember` for notes or `mission_new` for long work. \
+const ABOUT_MORE: &str = "Reaches redlatch's other tools. \
     Without `arguments`, it describes the tool. With `arguments`, even {}, it calls the tool.";
+/// The name of the tool whose answer is short, unless the argument [`MANIFEST`] is true.
+pub(super) const STATUS: &str = "status";
+const MANIFEST: &str = "manifest";
+/// What `more` says about each tool that the list may lack.
+const PURPOSES: [(&str, &str); 18] = [
+    ("actions", "list guarded actions"),
+    ("call", "request a guarded action"),
+    ("queue", "list waiting landings"),
+    ("receipt", "prove a landing"),
+    ("journal", "read past decisions"),
+    ("autonomy", "see your track record"),
+    ("mission_new", "start a tracked task"),
+    ("mission_next", "get its next step"),
+    ("mission_update", "report on it"),
+    ("north", "find where to start"),
+    ("seek", "search the code"),
+    ("context", "read found code"),
+    ("impact", "see what a change reaches"),
+    ("remember", "keep a note"),
+    ("recall", "read notes"),
+    ("prove", "prepare a file for apply"),
+    ("apply", "commit a patch"),
+    ("jobs", "list indexing jobs"),
+];
 /// How long the nodes may delay the start.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keywords that the short list leaves out. The server still checks the arguments, and names the broken rule.
@@ -77,10 +101,13 @@ impl Needs {
 
     pub(super) fn tools(self) -> Vec<Tool> {
         let listed = CATALOG.iter().filter(|it| self.lists(it.name));
+        let purposes = PURPOSES.iter().filter(|(name, _)| !self.lists(name));
+        let purposes = Vec::from_iter(purposes.map(|(name, purpose)| format!("{name}: {purpose}"))).join("; ");
+        let names = Vec::from_iter(self.unlisted().map(|it| it.name));
         let input = json!({
             "type": "object",
             "properties": {
-                "tool": { "type": "string", "enum": Vec::from_iter(self.unlisted().map(|it| it.name)) },
+                "tool": { "type": "string", "description": purposes, "enum": names },
                 "arguments": { "type": ["object", "null"], "additionalProperties": true },
             },
             "required": ["tool"],
@@ -89,7 +116,7 @@ impl Needs {
         // It may reach `call`.
         let hints = ToolAnnotations::new().read_only(false).destructive(true).idempotent(false);
         let more = Tool::new(MORE, ABOUT_MORE, input.as_object().cloned().unwrap_or_default()).with_annotations(hints);
-        listed.map(|it| super::tool(it, without_details(it.input.clone()))).chain([more]).collect()
+        listed.map(|it| super::tool(it, short_input(it))).chain([more]).collect()
     }
 
     /// The tool that a call of `more` names, and its arguments. Refuses a listed tool, because the host may have rules
@@ -122,7 +149,32 @@ pub(super) fn describe(operation: &Operation) -> Reply<Value> {
     Reply::new(State::Done, data, Next::say("To call this tool, use `more` again, with `arguments`."))
 }
 
-fn without_details(mut input: Arguments) -> Arguments {
+/// Removes the argument `manifest`, and returns its value. Leaves an invalid one, which the tool then refuses.
+pub(super) fn take_manifest(arguments: &mut Arguments) -> bool {
+    let is_wanted = arguments.get(MANIFEST) == Some(&Value::Bool(true));
+    arguments.retain(|name, it| name != MANIFEST || !(it.is_boolean() || it.is_null()));
+    is_wanted
+}
+
+/// The part of the answer of `status` that an agent needs for its work.
+pub(super) fn short_status(whole: &Value) -> Value {
+    let mut facts = whole["facts"].as_array().into_iter().flatten();
+    let stops = facts.find(|it| it["name"] == "stops" && it["freshness"] == "fresh");
+    json!({
+        "branch": whole["branch"],
+        "checks": whole["checks"],
+        "queue": whole["queue"],
+        "stops": stops.and_then(|it| it["value"].as_str()).unwrap_or("unknown"),
+        "problems": whole["problems"],
+    })
+}
+
+fn short_input(operation: &Operation) -> Arguments {
+    let mut input = operation.input.clone();
+    if operation.name == STATUS {
+        let about = "Also answer all facts about redlatch's services. That is long, and rarely needed.";
+        input["properties"][MANIFEST] = json!({ "type": ["boolean", "null"], "description": about });
+    }
     let properties = input["properties"].as_object_mut().into_iter().flat_map(|it| it.values_mut());
     for schema in properties.filter_map(Value::as_object_mut) {
         schema.retain(|keyword, _| !DETAILS.contains(&keyword.as_str()));
@@ -156,6 +208,7 @@ mod tests {
                 let more = Arguments::from_iter([("tool".to_owned(), json!(operation.name))]);
                 let is_listed = tools.iter().any(|it| it.name == operation.name);
                 assert_ne!(is_listed, needs.read_more(more).is_ok(), "{}", operation.name);
+                assert!(is_listed || PURPOSES.iter().any(|(name, _)| *name == operation.name), "{}", operation.name);
             }
             let length = length(tools);
             println!("{needs:?}: {length} characters");
@@ -164,9 +217,22 @@ mod tests {
     }
 
     #[test]
-    fn the_instruction_names_only_tools_that_are_always_listed() {
+    fn the_instruction_says_which_of_its_tools_may_be_unlisted() {
         for operation in needs(0).unlisted() {
-            assert!(!INSTRUCTION.contains(&format!("`{}`", operation.name)), "{}", operation.name);
+            let name = format!("`{}`", operation.name);
+            assert!(!INSTRUCTION.replace(&format!("If the tool {name} is listed"), "").contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_short_status_has_no_facts_and_does_not_trust_stale_stops() {
+        for (freshness, stops) in [("fresh", "none"), ("stale", "unknown")] {
+            let facts = json!([{ "name": "stops", "freshness": freshness, "value": "none" }]);
+            let short = short_status(&json!({ "branch": "main", "facts": facts, "problems": [] }));
+            assert_eq!(
+                short,
+                json!({ "branch": "main", "checks": null, "queue": null, "stops": stops, "problems": [] })
+            );
         }
     }
 

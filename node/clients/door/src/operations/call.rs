@@ -37,7 +37,7 @@ pub(crate) struct Call {
     inputs: BTreeMap<String, Option<String>>,
     /// Only if `actions` lists the action with several realms.
     realm: Option<String>,
-    /// Your name for this request. A repeat with it finds the first call, also after its end.
+    /// An idempotency key of your choice: a repeat with it finds the first call, also after its end.
     key: Option<Key>,
     /// Asks for a second run of a call that was done. Persons decide. Only if your user wants that.
     #[serde(default)]

@@ -120,7 +120,7 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview
 pub(crate) struct WhichLog {
     /// The checked commit. Default: HEAD.
     commit: Option<GitName>,
-    /// Digest of the log. Default: the commit's last failed try, or else its last try.
+    /// The id that a refusal prints after `check log`. Default: the commit's last failed check, or else its last one.
     log: Option<Digits>,
 }
 
@@ -146,8 +146,15 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         None => None,
     };
     let (read, checks) = futures::join!(door.client.check_log(&of, digest), Box::pin(door.client.latest_checks(&of)));
-    let mut read = read?;
     let tries = checks.map(|it| it.tries).unwrap_or_default();
+    let is_running = tries.iter().any(|it| matches!(it.state.as_str(), "waiting" | "running"));
+    let mut read = match read {
+        Err(failure) if failure.code == ExitCode::Usage && digest.is_none() && is_running => {
+            let next = Next::say("The check still runs. Call `wait` with the `landing` in the answer of `land`.");
+            return Ok(Reply { next, ..usage("a check has no log until it ends").into() });
+        }
+        read => read?,
+    };
     let outcome = tries.into_iter().rfind(|it| it.log_digest.as_ref() == Some(&read.log_digest)).map(|it| it.state);
     read.log = redlatch_client::logs::without_colours(&read.log);
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
@@ -162,7 +169,7 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichIntent {
-    /// The `intent` in the answer to a landing or a call.
+    /// The `intent` in the answer of `land`, `wait` or `call`.
     intent: Digits,
 }
 

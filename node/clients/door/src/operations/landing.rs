@@ -52,15 +52,15 @@ pub(crate) struct Land {
     /// Let persons decide if you have no permission to land this alone.
     #[serde(default)]
     ask: bool,
-    /// Land this pull request of the forge, in place of `commit`.
+    /// Number of a pull request to land, in place of `commit`.
     #[schemars(range(max = u32::MAX))]
     pull_request: Option<u32>,
-    /// Land for this mission, such as m7.
+    /// Only if you were given a mission (a tracked task): its name, such as m7.
     mission: Option<Mission>,
-    /// Number of the mission's current step.
+    /// Only with `mission`: the number of its current step.
     step: Option<u16>,
-    /// Your name for this request. A repeat with it has the first outcome. Without a key, a repeat tries a
-    /// refused landing again.
+    /// An idempotency key of your choice: a repeat with it returns the first result. Without a key, a repeat tries
+    /// a refused landing again.
     key: Option<Key>,
 }
 
@@ -321,7 +321,12 @@ impl Record {
             Progress::ProposingAgain(_) => self.forget_intent(),
             _ => {}
         }
-        self.landing.progress = Vec::from_iter(progress.to_string().split_whitespace()).join(" ");
+        let line = match progress {
+            // The position in the journal would read as a percentage.
+            Progress::Step(_, step) => step.to_string(),
+            other => other.to_string(),
+        };
+        self.landing.progress = Vec::from_iter(line.split_whitespace()).join(" ");
     }
 
     fn forget_intent(&mut self) {
@@ -357,14 +362,20 @@ impl Record {
             Some(mission) => Next::call(&text, "mission_next", json!({ "mission": mission })),
             None => Next::say(&text),
         };
-        let landing = Landing { commit: answer.new.clone(), location: Some(location.clone()), ..self.landing.clone() };
+        let landing = Landing {
+            commit: answer.new.clone(),
+            progress: "landed".to_owned(),
+            location: Some(location.clone()),
+            ..self.landing.clone()
+        };
         Reply::new(State::Done, landing, next)
     }
 
     fn failed(&self, failure: &Failure) -> Reply<Landing> {
         let asked = &self.request;
         let check_failed = failure.cause == Some(FailureCause::CheckFailed);
-        let landing = Landing { check_failed, ..self.landing.clone() };
+        let progress = if check_failed { "a check has failed".to_owned() } else { self.landing.progress.clone() };
+        let landing = Landing { progress, check_failed, ..self.landing.clone() };
         let mut reply = Reply::from(failure.clone());
         // The agent may have made other commits since.
         let same = Land {
@@ -393,7 +404,7 @@ impl Record {
                 Next::say("The branch has the commit already. There is nothing to land.")
             }
             Some(FailureCause::CheckFailed) => again(
-                "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
+                "A check has failed. First repair the code and commit, and only then call `land`. `check_log` has more of the log.",
                 Land { commit: self.name.clone(), ..same },
             ),
             Some(FailureCause::BranchMoved) if asked.pull_request.is_none() => {
@@ -418,13 +429,13 @@ impl Record {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
-    /// The `intent` in the answer to a landing or a call.
+    /// The `intent` in the answer of `land`, `wait` or `call`.
     intent: Option<Digits>,
-    /// Id of the landing request, in place of `intent`.
+    /// The `request` in the answer of `land` or `wait`, in place of `intent`.
     request: Option<Digits>,
     /// Why, for people.
     reason: Option<String>,
-    /// Your name for this request. A repeat with it has the first outcome.
+    /// An idempotency key of your choice: a repeat with it returns the first result.
     key: Option<Key>,
 }
 
@@ -451,7 +462,7 @@ pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply
     Ok(Reply::new(
         State::Done,
         Withdrawn { intent: Some(Id(intent.to_string())) },
-        Next::say("The intent is withdrawn."),
+        Next::say("The request is withdrawn."),
     ))
 }
 

@@ -232,7 +232,7 @@ pub(crate) struct Propose {
     brief: String,
     /// Propose nothing, and only check again that this mission can start.
     renew: Option<Mission>,
-    /// Your name for this request. A repeat with it has the first outcome.
+    /// An idempotency key of your choice: a repeat with it returns the first result.
     key: Option<Key>,
 }
 
@@ -303,7 +303,7 @@ pub(crate) struct Update {
     paths: Option<Vec<String>>,
     /// delegate: the worker. Default: the first fallback.
     to: Option<String>,
-    /// Your name for this request. A repeat with it has the first outcome.
+    /// An idempotency key of your choice: a repeat with it returns the first result.
     key: Option<Key>,
 }
 
