@@ -353,11 +353,12 @@ fn mistaken_red(organism: &mut Organism, page: &mut Page) {
     });
     let shown = page.types(organism, "redlatch red show");
     page.mentions("COMPLETE AT", &shown);
+    assert!(shown.out.contains("stops       everything is stopped"), "{shown:#?}");
     page.types(organism, "redlatch propose reset");
     page.is_approved(organism);
     let good = page.repeats(organism, "redlatch status", |it| it.code == Some(0));
     page.mentions("green", &good);
-    assert!(!good.out.contains("yes, in"), "the reset has lowered the grant: {good:#?}");
+    assert!(!good.out.contains("can land    yes"), "the reset has lowered the grant: {good:#?}");
 }
 
 fn expired_certificate(organism: &mut Organism, page: &mut Page) {

@@ -144,7 +144,7 @@ fn an_officer_can_stop_without_nodes_and_restarts_keep_the_stop() {
     nodes.iter().for_each(|it| organism.kill(it));
     let raised = organism.tool(&["red", "raise", "--scope", "everything", "--reason", "smoke"]);
     assert_eq!(raised.code, Some(0), "{raised:#?}");
-    let durable = "1, stored in the sentinel's outbox";
+    let durable = "1, stored: this order to stop stays";
     assert!(raised.out.contains(durable), "{raised:#?}");
     eventually("gates are denied", STEP_TIMEOUT, || (held() == everything).then_some(()));
 

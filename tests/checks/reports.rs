@@ -35,7 +35,7 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     let clone = project(&folder, RUN);
     let options = ["--repo", ".", "--check", "sh check.sh"];
     let first = dev(&clone, &options, &["2 tests passed; persons decide a landing after which one"]);
-    let answers = "can land    yes, in demo\nwaiting     nothing\nstops       none\n";
+    let answers = "can land    yes\nwaiting     nothing\nstops       none\n";
     eventually("a short status", STEP_TIMEOUT, || {
         Some(clone.run("status").out).filter(|it| it.starts_with(answers) && !it.contains("NODE"))
     });

@@ -64,8 +64,17 @@ pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
             let client = common.client("runner")?;
             common.print(&client.report_readings(&readings).await?, readings_text)
         }
-        RedCommand::Show => common.print(&common.client("operator")?.stops().await?, show::text),
+        RedCommand::Show => Box::pin(show_stops(common)).await,
     }
+}
+
+async fn show_stops(common: &Common) -> Done {
+    let client = common.client("operator")?;
+    if common.output == Format::Json {
+        return common.print(&client.stops().await?, show::text);
+    }
+    let (stops, in_force) = tokio::join!(client.stops(), Box::pin(crate::status::stops_text(&client, common)));
+    common.print(&stops?, |it| format!("{in_force}\n{}", show::text(it)))
 }
 
 async fn raise(arguments: Raise, common: &Common) -> Done {
@@ -79,26 +88,28 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     let mut answer = client.raise_red(&request).await?;
     // Print the RED before asking the nodes about its scope, so that the person sees it at once.
     if common.output == Format::Table {
-        output::write_text(&text(&answer))?;
+        output::write_text(&text(&answer, common.verbose))?;
     }
     // Prefer the answer's scope, which can differ: the rollback of a review has the scope of its landing.
     answer.note = client.scope_warning(&answer.scope.parse().unwrap_or(request.scope)).await;
     match (common.output, &answer.note) {
-        (Format::Json, _) => drop(output::print(Format::Json, &answer, text)?),
+        (Format::Json, _) => drop(output::print(Format::Json, &answer, |_| String::new())?),
         (Format::Table, Some(note)) => output::note(note),
         (Format::Table, None) => {}
     }
     Ok(0)
 }
 
-fn text(raised: &Raised) -> String {
+/// Says only what is certain: the sentinel has the order, but the nodes may be down.
+fn text(raised: &Raised, is_verbose: bool) -> String {
     let number = raised.outbox_epoch;
-    output::lines(&[
-        ("RED", format!("{number}, stored in the sentinel's outbox")),
+    let mut pairs = vec![
+        ("RED", format!("{number}, stored: this order to stop stays until persons end it")),
         ("scope", raised.scope.clone()),
-        ("order", raised.order_id.clone()),
-        ("next", "redlatch red show".to_owned()),
-    ])
+    ];
+    pairs.extend(is_verbose.then(|| ("order", raised.order_id.clone())));
+    pairs.push(("next", "redlatch status shows when the stop is in force".to_owned()));
+    output::lines(&pairs)
 }
 
 fn readings_text(answer: &Readings) -> String {

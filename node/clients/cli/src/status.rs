@@ -20,6 +20,8 @@ const EXIT_STOPPED: u8 = 2;
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top, and clears the screen.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+/// The commands that the answers name.
+const COMMANDS: &[&str] = &["approve", "decline", "intent", "mission", "propose", "queue", "red"];
 
 #[derive(Args)]
 pub(crate) struct StatusArguments {
@@ -75,8 +77,7 @@ async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Fai
 fn text(overview: &Overview, common: &Common) -> String {
     let report = &overview.status;
     let lists = labelled("waiting", &overview.waiting) + &labelled("stops", &overview.stops);
-    let commands = ["approve", "intent", "mission", "propose", "queue", "red"];
-    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, &commands);
+    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, COMMANDS);
     if overview.has_dev_ended && !common.verbose {
         return text;
     }
@@ -84,11 +85,19 @@ fn text(overview: &Overview, common: &Common) -> String {
         text += &format!("\n{}\n{}\n{}", summary(report), nodes_table(&report.nodes), pins_text(&report.parties));
     } else {
         text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind(report))]);
-        text += &labelled("state", &[report.state.word().to_owned()]);
+        let meaning = if report.state == State::Green { ": the services work, and nothing is stopped" } else { "" };
+        text += &labelled("state", &[format!("{}{meaning}", report.state.word())]);
         text += &verifiers_text(&report.verifiers);
         text += &certificates_text(&report.certificates);
     }
     text + &warnings(report, common.verbose)
+}
+
+/// The stops in force and their way out, for the top of `red show`.
+pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
+    let mut lines = client.overview().await.map_or_else(|_| vec!["unknown".to_owned()], |it| it.stops);
+    lines.retain(|it| it != Overview::STOP_DETAILS);
+    common.repeat_dir_in(&labelled("stops", &lines), COMMANDS)
 }
 
 /// Puts the label beside the first line.
@@ -209,7 +218,10 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
         "constitution {}, roster {}, feature level {}",
         report.constitution_epoch, report.roster_epoch, report.feature_level
     );
-    let live = format!("{} intents, {} transactions", report.live_intents, report.live_transactions);
+    let live = format!(
+        "{} intents, {} transactions; finished ones count for 24 more hours",
+        report.live_intents, report.live_transactions
+    );
     vec![("mode", mode), ("quorum key", key), ("rules", rules), ("live", live), ("stop path", stop_path_words(report))]
 }
 
@@ -378,6 +390,7 @@ mod tests {
             assert!(text.starts_with("can land    yes, in app\nwaiting     nothing\nstops       none\n"), "{text}");
             assert!(text.ends_with("hint: make a backup\n"), "{text}");
             assert_eq!(text.contains("NODE"), has_tables, "{text}");
+            assert_eq!(text.contains("state       green: the services work"), !has_tables, "{text}");
         }
     }
 

@@ -318,8 +318,8 @@ impl InForce {
     /// Names the restoration that must follow this reset, if there is one.
     pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
         let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
-        let text = format!("after the reset, the grants of {subjects} are at tier A0");
-        (!subjects.is_empty()).then(|| format!("{text}. Restore them: redlatch propose grant restore"))
+        let text = format!("after the reset, a person must approve each landing of {subjects}");
+        (!subjects.is_empty()).then(|| format!("{text}. To undo that: redlatch propose grant restore"))
     }
 }
 

@@ -32,8 +32,8 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
         Refusal::Unauthorized if !has_authority => {
             let failure = Cause::over(refusal, "no grant lets you land this alone").failure();
             return failure.caused_by(FailureCause::NoGrant).hint(
-                "add --ask, and persons decide; they allow landing alone with redlatch propose grant promote, or after \
-                 a reset with redlatch propose grant restore",
+                "add --ask, and a person decides. To land alone, you need redlatch propose grant restore (after a \
+                 stop) or redlatch propose grant promote",
             );
         }
         Refusal::Unauthorized if for_mission => {

@@ -1,10 +1,19 @@
 //! What the folder of a development organism adds to a status.
 
+use redlatch_journal::summary::TrialVerdict;
+
 use crate::config::ClientConfig;
 use crate::in_force::InForce;
 use crate::trial_result::{Trial, WARNING};
 
 impl ClientConfig {
+    /// The repository of a check that is still in force, and has failed in its trial.
+    pub(super) fn repository_with_failed_trial(&self, rules: &InForce) -> Option<String> {
+        let trial = self.development_folder().and_then(Trial::stored)?;
+        let check = rules.constitution.checks.iter().find(|it| it.digest().to_string() == trial.check)?;
+        (trial.verdict == TrialVerdict::HeadFails).then(|| check.repository.to_string())
+    }
+
     /// The warnings from the trial of a check that is still in force.
     pub(super) fn trial_warnings(&self, rules: &InForce) -> Vec<String> {
         let is_in_force =

@@ -28,7 +28,7 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
     let mut hints = earliest(renewals);
     let is_lowered = rules.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
     if is_lowered && rules.grounds.is_empty() {
-        hints.push("a reset has lowered grants. Restore them: redlatch propose grant restore".to_owned());
+        hints.push("since a stop, agents may do less alone. To undo that: redlatch propose grant restore".to_owned());
     }
     hints.extend(earliest(admissions(rules, now)));
     let learners = rules.roster.nodes.iter().filter(|it| it.joining_optional.is_some() && it.seat == Seat::Learner);

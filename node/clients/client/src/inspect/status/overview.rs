@@ -21,7 +21,7 @@ use crate::escape;
 use crate::failure::Failure;
 use crate::govern::red::show::verdict_of;
 use crate::in_force::InForce;
-use crate::inspect::health::NODES_HAVE_STOP;
+use crate::inspect::health::{ACTUATOR_BLOCKS, NODES_HAVE_STOP};
 
 /// How long the nodes may take for what the status itself does not have.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,6 +29,8 @@ const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 const LINES_MAX: usize = 6;
 /// Digits of an id in a sentence.
 const SHORT_DIGITS: usize = 12;
+/// Digits of a commit in a sentence.
+const COMMIT_DIGITS: usize = 7;
 const TOO_FEW_NODES: &str = "unknown: too few nodes answer";
 
 /// A status, and what it means for people. Each answer has at least one line, and its texts are escaped.
@@ -44,6 +46,11 @@ pub struct Overview {
     pub stops: Vec<String>,
     /// Whether `redlatch dev` has ended. The status then has no other news.
     pub has_dev_ended: bool,
+}
+
+impl Overview {
+    /// The last line of [`Overview::stops`] if anything is stopped.
+    pub const STOP_DETAILS: &str = "details: redlatch red show";
 }
 
 impl Client {
@@ -62,9 +69,13 @@ impl Client {
         }
         let rules = rules.as_ref();
         let client = &self.with_deadline(self.deadline().min(DETAILS_TIMEOUT));
-        let (waiting, grounds) = futures::join!(fetch_waiting(client, &status), fetch_grounds(client, rules));
-        let landing = landing(&status, rules.map(|it| Repositories::of(it, status.state_time())));
-        let stops = stops(&status, grounds);
+        let failing = rules.and_then(|it| self.config().repository_with_failed_trial(it));
+        let repositories = rules.map(|it| Repositories { failing, ..Repositories::of(it, status.state_time()) });
+        let only = repositories.as_ref().and_then(Repositories::only);
+        let ((waiting, reset), grounds) =
+            futures::join!(fetch_waiting(client, &status, rules, only), fetch_grounds(client, rules));
+        let landing = landing(&status, repositories);
+        let stops = stops(&status, grounds, reset);
         Ok(Overview { status, landing, waiting, stops, has_dev_ended: false })
     }
 }
@@ -77,6 +88,8 @@ struct Repositories {
     needs_persons: bool,
     /// Where no agent has a usable grant to land, as after a reset.
     without_grant: BTreeSet<String>,
+    /// Where the check has failed in the trial of `redlatch dev`.
+    failing: Option<String>,
 }
 
 impl Repositories {
@@ -88,7 +101,13 @@ impl Repositories {
             without_grant: names.iter().filter(|it| !has_grant(rules, it, now)).map(ToString::to_string).collect(),
             stopped: rules.grounds.iter().flat_map(|it| it.scopes.clone()).collect(),
             needs_persons: rules.epoch.active_mode == Mode::HumanGated,
+            failing: None,
         }
+    }
+
+    /// The name of the only repository. The answers leave it out.
+    fn only(&self) -> Option<&str> {
+        self.names.first().filter(|_| self.names.len() == 1).map(String::as_str)
     }
 
     fn is_stopped(&self, name: &str) -> bool {
@@ -123,25 +142,31 @@ fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
     if repositories.names.is_empty() {
         return vec!["no: no repository is connected".to_owned()];
     }
+    // Each answer, and the words that connect it to the names of its repositories.
     let answer = |name: &str| {
         if repositories.is_stopped(name) {
-            "no, a stop blocks"
+            ("no, a stop blocks landings", " in")
         } else if outages.iter().any(|it| it.repository == name) {
-            "no, not in"
+            ("no", ", not in")
         } else if status.state == State::Stopped || !repositories.stopped.is_empty() {
-            "only what no stop below covers, in"
+            ("only what no stop below covers", ", in")
+        } else if !repositories.needs_persons && repositories.without_grant.contains(name) {
+            ("only with a person's approval (land --ask), because no agent may land alone", ", in")
+        } else if repositories.failing.as_deref() == Some(name) {
+            ("only if the check passes, but it failed when dev tried it (see WARNING below)", ", in")
         } else if repositories.needs_persons {
-            "yes, after persons approve, in"
-        } else if repositories.without_grant.contains(name) {
-            "only with land --ask, because no agent has a usable grant, in"
+            ("yes, after persons approve", ", in")
         } else {
-            "yes, in"
+            ("yes", ", in")
         }
     };
     let answers = BTreeSet::from_iter(repositories.names.iter().map(|it| answer(it)));
-    let lines = answers.into_iter().map(|words| {
-        let names = repositories.names.iter().filter(|it| answer(it) == words);
-        format!("{words} {}", Vec::from_iter(names.map(|it| escape::value(it))).join(", "))
+    let lines = answers.into_iter().map(|(words, link)| {
+        if repositories.only().is_some() {
+            return words.to_owned();
+        }
+        let names = repositories.names.iter().filter(|it| answer(it) == (words, link));
+        format!("{words}{link} {}", Vec::from_iter(names.map(|it| escape::value(it))).join(", "))
     });
     lines.chain(causes).collect()
 }
@@ -151,13 +176,32 @@ async fn in_time<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
     world::timeout(DETAILS_TIMEOUT, call).await.ok()?.ok()
 }
 
-async fn fetch_waiting(client: &Client, status: &Status) -> Vec<String> {
+/// What waits, and the command that approves a proposal to end all stops, if one waits.
+async fn fetch_waiting(
+    client: &Client,
+    status: &Status,
+    rules: Option<&InForce>,
+    only: Option<&str>,
+) -> (Vec<String>, Option<String>) {
     if !status.has_majority() {
-        return vec![TOO_FEW_NODES.to_owned()];
+        return (vec![TOO_FEW_NODES.to_owned()], None);
     }
     let (intents, queue, missions) =
         futures::join!(in_time(client.intents()), in_time(client.queue()), fetch_missions(client));
-    waiting(intents.map(|it| it.answer), queue.map(|it| it.entries), missions, client.genesis.kind)
+    let intents = intents.map(|it| it.answer);
+    let kind = client.genesis.kind;
+    let numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));
+    let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &numbers));
+    let reset = reset.map(|it| command_for_person(kind, format!("redlatch approve {}", short(&it.intent))));
+    (waiting(intents, queue.map(|it| it.entries), missions, kind, only), reset)
+}
+
+/// Whether the intent is a reset that waits for persons, and lists all these stop grounds.
+fn would_end_all(intent: &LiveIntent, numbers: &[String]) -> bool {
+    let listed = intent.change.strip_prefix("clear ground ").and_then(|it| it.split_once(';'));
+    intent.waits_for_persons()
+        && intent.action == "reset_frozen"
+        && listed.is_some_and(|(listed, _)| numbers.iter().all(|number| listed.split(", ").any(|it| it == number)))
 }
 
 /// One line for each mission that waits for persons.
@@ -190,19 +234,43 @@ fn short(id: &str) -> &str {
     id.get(..SHORT_DIGITS).unwrap_or(id)
 }
 
-fn decision_line(intent: &LiveIntent, kind: OrganismKind) -> String {
-    let missing = usize::try_from(intent.required).unwrap_or(usize::MAX).saturating_sub(intent.approvers.len());
-    let who = persons(intent.awaited.as_deref().unwrap_or_default(), missing);
-    let action = intent.action.replace('_', " ");
-    let resource = intent.resource.replacen(" refs/heads/", " ", 1);
-    let command = command_for_person(kind, format!("redlatch approve {}", short(&intent.intent)));
-    format!("for {who}: {} proposes \"{action}\" in {resource}; answer with {command}", intent.proposer)
+/// Says which commit should land where. Leaves out the name of the `only` repository.
+fn asks_to_land(commit: &str, repository: &str, reference: &str, only: Option<&str>) -> String {
+    let digits = commit.get(..COMMIT_DIGITS).filter(|it| it.bytes().all(|it| it.is_ascii_hexdigit()));
+    let branch = reference.strip_prefix("refs/heads/").unwrap_or(reference);
+    let place = if only == Some(repository) { String::new() } else { format!(" in {repository}") };
+    format!("asks to land {} on {branch}{place}", digits.unwrap_or("a change"))
 }
 
-fn request_line(entry: &QueueEntry) -> String {
-    let branch = entry.r#ref.trim_start_matches("refs/heads/");
+/// What the proposer wants, with a plain verb for the common actions.
+fn proposal_words(intent: &LiveIntent, only: Option<&str>) -> String {
+    let verb = match (intent.action.as_str(), intent.resource.split_once(' ')) {
+        ("land", Some((repository, reference))) => {
+            let commit = intent.change.rsplit(' ').next().unwrap_or_default();
+            return asks_to_land(commit, repository, reference, only);
+        }
+        ("reset_frozen", _) => "end the stop",
+        ("grant_change", _) => "change what an agent may do alone",
+        ("constitution_amend", _) => "change the rules",
+        ("subject_change", _) => "change who takes part",
+        ("key_change", _) => "change a person's keys",
+        (action, _) => return format!("proposes \"{}\" in {}", action.replace('_', " "), intent.resource),
+    };
+    format!("asks to {verb}")
+}
+
+fn decision_line(intent: &LiveIntent, kind: OrganismKind, only: Option<&str>) -> String {
+    let missing = usize::try_from(intent.required).unwrap_or(usize::MAX).saturating_sub(intent.approvers.len());
+    let who = persons(intent.awaited.as_deref().unwrap_or_default(), missing);
+    let id = short(&intent.intent);
+    let command = command_for_person(kind, format!("redlatch approve {id} or redlatch decline {id} --reason TEXT"));
+    format!("for {who}: {} {}; answer with {command}", intent.proposer, proposal_words(intent, only))
+}
+
+fn request_line(entry: &QueueEntry, only: Option<&str>) -> String {
+    let wish = asks_to_land(&entry.head, &entry.repository, &entry.r#ref, only);
     let state = entry.summary.lines().next().unwrap_or_default();
-    format!("request {} of {} for {} {branch} {state}", short(&entry.request), entry.agent, entry.repository)
+    format!("{} {wish}; request {} {state}", entry.agent, short(&entry.request))
 }
 
 /// Lists what persons must decide before the other requests. A part is `None` if no node has sent it.
@@ -211,6 +279,7 @@ fn waiting(
     requests: Option<Vec<QueueEntry>>,
     missions: Option<Vec<String>>,
     kind: OrganismKind,
+    only: Option<&str>,
 ) -> Vec<String> {
     let parts = [
         (intents.as_ref().is_none_or(|it| it.is_cut), "unknown which decisions wait: try redlatch intent list"),
@@ -221,9 +290,9 @@ fn waiting(
     let decisions = Vec::from_iter(intents.iter().rev().filter(|it| it.waits_for_persons()));
     let mut requests = requests.unwrap_or_default();
     requests.retain(|request| decisions.iter().all(|it| request.intent.as_ref() != Some(&it.intent)));
-    let mut lines = Vec::from_iter(decisions.iter().map(|it| decision_line(it, kind)));
+    let mut lines = Vec::from_iter(decisions.iter().map(|it| decision_line(it, kind, only)));
     lines.extend(missions.unwrap_or_default());
-    lines.extend(requests.iter().map(request_line));
+    lines.extend(requests.iter().map(|it| request_line(it, only)));
     let is_long = lines.len() > LINES_MAX;
     let mut lines = cut_list(lines.iter().map(|it| escape::value(it)), LINES_MAX);
     lines.extend(is_long.then(|| "see redlatch intent list, redlatch queue and redlatch mission list".to_owned()));
@@ -231,8 +300,26 @@ fn waiting(
     if lines.is_empty() { vec!["nothing".to_owned()] } else { lines }
 }
 
-/// One line for each stop that persons must end: what it covers, and why. `None` without the rules.
-async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Vec<String>> {
+/// The stops that persons must end.
+#[derive(Default)]
+struct Grounds {
+    /// One line for each stop: what it covers, and why.
+    lines: Vec<String>,
+    scopes: Vec<String>,
+}
+
+impl Grounds {
+    /// Whether the lines already say what this problem says.
+    fn explain(&self, problem: &Problem) -> bool {
+        let is_stopped = |scope: &str| self.scopes.iter().any(|it| it == scope || it == "everything");
+        let held = problem.text.strip_prefix(ACTUATOR_BLOCKS);
+        (!self.lines.is_empty() && problem.text == NODES_HAVE_STOP)
+            || held.is_some_and(|it| it.split(", ").all(is_stopped))
+    }
+}
+
+/// `None` without the rules.
+async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Grounds> {
     let rules = rules?;
     let causes = join_all(rules.grounds.iter().take(LINES_MAX).map(|it| fetch_cause(client, rules, it))).await;
     let lines = rules.grounds.iter().enumerate().map(|(index, ground)| {
@@ -240,7 +327,8 @@ async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Vec<S
         let cause = causes.get(index).and_then(Option::as_deref).unwrap_or("; no node has sent the reason");
         format!("{} is stopped{cause}", escape::value(&scopes))
     });
-    Some(cut_list(lines, LINES_MAX))
+    let scopes = rules.grounds.iter().flat_map(|it| &it.scopes).map(ToString::to_string).collect();
+    Some(Grounds { lines: cut_list(lines, LINES_MAX), scopes })
 }
 
 fn scope_words(scope: &RedScope) -> String {
@@ -275,18 +363,22 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
     Some(format!("{by}: \"{}\"", escape::prose(&words).replace('"', "'")))
 }
 
-fn stops(status: &Status, grounds: Option<Vec<String>>) -> Vec<String> {
+/// `reset` is the command that approves a waiting proposal to end all stops.
+fn stops(status: &Status, grounds: Option<Grounds>, reset: Option<String>) -> Vec<String> {
     let has_rules = grounds.is_some();
-    let mut lines = grounds.unwrap_or_default();
-    let has_grounds = !lines.is_empty();
-    let problems = status.problems.iter().filter(|it| it.effect == Effect::Stopped);
-    let others = problems.filter(|it| !has_grounds || it.text != NODES_HAVE_STOP);
+    let grounds = grounds.unwrap_or_default();
+    let others = status.problems.iter().filter(|it| it.effect == Effect::Stopped && !grounds.explain(it));
+    let mut lines = grounds.lines.clone();
     lines.extend(cut_list(others.map(|it| escape::line(&it.text)), LINES_MAX));
+    if !grounds.lines.is_empty() {
+        lines.push(match reset {
+            Some(command) => format!("to go on, persons must approve the proposal to end the stop: {command}"),
+            None => "to go on, run redlatch propose reset --cause TEXT, and let persons approve it".to_owned(),
+        });
+    }
     let misses_sentinel = |it: &Problem| it.effect == Effect::Unavailable && it.party.starts_with("sentinel/");
-    let last = if has_grounds {
-        "to go on, run redlatch propose reset --cause TEXT, and let persons approve it; details: redlatch red show"
-    } else if !lines.is_empty() {
-        "details: redlatch red show"
+    let last = if !lines.is_empty() {
+        Overview::STOP_DETAILS
     } else if !status.has_majority() {
         TOO_FEW_NODES
     } else if !has_rules || status.problems.iter().any(misses_sentinel) {
@@ -321,7 +413,7 @@ mod tests {
             stage: "frozen".to_owned(),
             decided_by: "HUMAN".to_owned(),
             action: "land".to_owned(),
-            change: String::new(),
+            change: format!("from {} to {}", "a".repeat(40), "b".repeat(40)),
             resource: "app refs/heads/main".to_owned(),
             proposer: "robin".to_owned(),
             risk: String::new(),
@@ -345,35 +437,67 @@ mod tests {
         assert_eq!(during(local), ["no, not in app", "yes, in lib", "no runner. Start it"]);
 
         let stopped = landing(&status(State::Stopped, Vec::new()), repositories(&["repository:app"]));
-        assert_eq!(stopped, ["no, a stop blocks app", "only what no stop below covers, in lib"]);
+        assert_eq!(stopped, ["no, a stop blocks landings in app", "only what no stop below covers, in lib"]);
         // The rules can be newer than the state.
         let newer = landing(&status(State::Green, Vec::new()), repositories(&["subject:robin"]));
         assert_eq!(newer, ["only what no stop below covers, in app, lib"]);
 
         let lowered = repositories(&[]).map(|it| Repositories { without_grant: ["app".to_owned()].into(), ..it });
-        let only_asked = "only with land --ask, because no agent has a usable grant, in app";
+        let only_asked = "only with a person's approval (land --ask), because no agent may land alone, in app";
         assert_eq!(landing(&status(State::Green, Vec::new()), lowered), [only_asked, "yes, in lib"]);
     }
 
     #[test]
     fn names_persons_and_their_command_in_a_bounded_list() {
-        let listed =
-            |intents| waiting(Some(LiveIntents { intents, is_cut: false }), Some(Vec::new()), Some(Vec::new()), KIND);
+        let listed = |intents| {
+            waiting(Some(LiveIntents { intents, is_cut: false }), Some(Vec::new()), Some(Vec::new()), KIND, None)
+        };
         assert_eq!(listed(Vec::new()), ["nothing"]);
-        let line = "for anna or ben: robin proposes \"land\" in app main; answer with redlatch approve 111111111111";
+        let line = "for anna or ben: robin asks to land bbbbbbb on main in app; answer with redlatch approve \
+                    111111111111 or redlatch decline 111111111111 --reason TEXT";
         assert_eq!(listed(vec![decision('1')]), [line]);
         let long = listed(('0'..='9').map(decision).collect());
         assert_eq!((long.len(), long[LINES_MAX - 1].as_str()), (LINES_MAX + 1, "and 5 more"));
     }
 
     #[test]
+    fn leaves_out_the_only_repository_and_says_no_yes_after_a_failed_trial() {
+        let green = status(State::Green, Vec::new());
+        let one = |failing| Some(Repositories { names: ["app".to_owned()].into(), failing, ..Repositories::default() });
+        assert_eq!(landing(&green, one(None)), ["yes"]);
+        assert!(landing(&green, one(Some("app".to_owned())))[0].starts_with("only if the check passes"));
+        assert_eq!(proposal_words(&decision('1'), Some("app")), "asks to land bbbbbbb on main");
+    }
+
+    #[test]
+    fn names_a_stop_once_and_asks_for_no_second_reset() {
+        let blocked =
+            Problem { effect: Effect::Stopped, ..Problem::unavailable(format!("{ACTUATOR_BLOCKS}subject:robin"), "") };
+        let stopped = status(State::Stopped, vec![blocked]);
+        let grounds = |scope: &str| Some(Grounds { lines: vec!["stopped".to_owned()], scopes: vec![scope.to_owned()] });
+        let next = "to go on, persons must approve the proposal to end the stop: command";
+        let lines = stops(&stopped, grounds("everything"), Some("command".to_owned()));
+        assert_eq!(lines, ["stopped", next, Overview::STOP_DETAILS]);
+        let lines = stops(&stopped, grounds("subject:sam"), None);
+        assert!(lines[1].ends_with("subject:robin") && lines[2].contains("propose reset"), "{lines:?}");
+
+        let change = "clear ground 1, 2; cause: 3".to_owned();
+        let reset = LiveIntent { action: "reset_frozen".to_owned(), change, ..decision('1') };
+        assert_eq!(proposal_words(&reset, None), "asks to end the stop");
+        assert!(would_end_all(&reset, &["1", "2"].map(str::to_owned)));
+        assert!(!would_end_all(&reset, &["2", "3"].map(str::to_owned)));
+    }
+
+    #[test]
     fn a_missing_answer_reads_as_unknown() {
-        let lines = waiting(None, None, None, KIND);
+        let lines = waiting(None, None, None, KIND, None);
         assert!(lines.len() == 3 && lines.iter().all(|it| it.starts_with("unknown")), "{lines:?}");
-        assert_eq!(stops(&Status::default(), None), [TOO_FEW_NODES]);
+        assert_eq!(stops(&Status::default(), None, None), [TOO_FEW_NODES]);
         let silent = Problem { party: "sentinel/s".to_owned(), ..Problem::unavailable("down", "Start it") };
-        assert!(stops(&status(State::Unavailable, vec![silent]), Some(Vec::new()))[0].starts_with("unknown"));
-        assert!(stops(&status(State::Unavailable, Vec::new()), None)[0].starts_with("unknown"));
-        assert_eq!(stops(&status(State::Green, Vec::new()), Some(Vec::new())), ["none"]);
+        assert!(
+            stops(&status(State::Unavailable, vec![silent]), Some(Grounds::default()), None)[0].starts_with("unknown")
+        );
+        assert!(stops(&status(State::Unavailable, Vec::new()), None, None)[0].starts_with("unknown"));
+        assert_eq!(stops(&status(State::Green, Vec::new()), Some(Grounds::default()), None), ["none"]);
     }
 }
