@@ -96,7 +96,7 @@ fn verifiers_advise_the_persons_who_decide(organism: &Organism, page: &str) {
         });
         assert_shown_as_in(page, "A landing that one person", organism);
         let approved = organism.approve("deputy", &intent);
-        approved.assert_exit(0, &["v4 would reject:", "v1, v2, v3 would approve"]);
+        approved.assert_exit(0, &["v4 would reject:", "no objection from v1, v2, v3;"]);
         landing.join().expect("the task must end")
     });
     landed.assert_exit(0, &["approved by deputy"]);

@@ -32,7 +32,7 @@ try() {
         sleep 0.2
     done
     grep -qE "^(setup, with|check, without) the network: .*$1" "$PWD.dev.log"
-    grep -q '1 test passed; persons decide a landing after which one' "$PWD.dev.log"
+    grep -q '1 test passed; a commit that removes or skips one' "$PWD.dev.log"
     grep -q '^check test passes on main .* and fails if the source files are broken' "$PWD.dev.log"
     if [ -n "${2:-}" ]; then
         echo text >README && commit

@@ -31,6 +31,7 @@ use clap::Args;
 use redlatch_base::build_id::build_id_of;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
+use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{self, Running};
 use redlatch_client::propose::{Check, key_record};
@@ -310,6 +311,7 @@ async fn supervise_until_ready(
     within: Duration,
 ) -> Result<(), Failure> {
     let started = Monotonic::now();
+    let _notice = waiting_for("the processes, which are still starting");
     let mut restarts = vec![0; processes.len()];
     while let Err(failure) = until_ready(processes, operator, within.saturating_sub(started.elapsed())).await {
         let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
-use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_terminal::output;
@@ -21,6 +20,8 @@ use crate::services::{binary, page};
 
 /// Pause between two readiness checks.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// After this time, the user learns where to see why a process is not ready.
+const SLOW_START: Duration = Duration::from_secs(30);
 
 /// A started process.
 pub struct Process {
@@ -89,7 +90,7 @@ impl Process {
     pub async fn until_ready(&mut self, within: Duration) -> Result<(), Failure> {
         let started = Monotonic::now();
         let address = self.address("diagnostics")?;
-        let _waiting = waiting_for(format!("{}: http://{address}/readyz says why", self.name));
+        let mut has_warned = false;
         loop {
             let (ready, page) = match page(address, "/readyz").await {
                 Ok((code, page)) => (code == 200, page),
@@ -109,6 +110,10 @@ impl Process {
                 let text = format!("{} is not ready: {page}", self.name);
                 return Err(Failure::new(ExitCode::Unavailable, text)
                     .hint(format!("see its log: {}", self.child.log().display())));
+            }
+            if !has_warned && started.elapsed() > SLOW_START {
+                output::note(&format!("the process {} is slow to start; http://{address}/readyz says why", self.name));
+                has_warned = true;
             }
             world::sleep(POLL_INTERVAL).await;
         }

@@ -91,7 +91,9 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     } else {
         "weakens the tests, or changes how they run"
     };
-    output::note(&format!("a person must approve a commit that {what}; redlatch constitution lists those files"));
+    output::note(&format!(
+        "a person must approve a commit that {what}; to list the files that count, run: redlatch constitution"
+    ));
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use redlatch_client::{describe, escape};
 use redlatch_terminal::screen;
 use redlatch_types::records::VoteVerdict;
 
-const HEADING: &str = "advice of the verifiers, as a node reports it:";
+const HEADING: &str = "automatic checks by the verifiers, as a node reports them:";
 
 /// The advice as text: first the verifiers that would approve, then each dissent with its reasons.
 pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
@@ -18,7 +18,7 @@ pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
     let approving = advice.iter().filter(|it| approves(&it.verdict));
     let approving: Vec<String> = approving.map(name).collect();
     if !approving.is_empty() {
-        text += &format!("{} would approve\n", approving.join(", "));
+        text += &format!("no objection from {}; they leave any warning to persons\n", approving.join(", "));
     }
     let columns = screen::columns(stream);
     for (names, reasons) in dissents(advice) {
@@ -103,7 +103,7 @@ mod tests {
         ];
         let expected = [
             HEADING,
-            "va, vc would approve",
+            "no objection from va, vc; they leave any warning to persons",
             "vb, vd would reject:",
             "written by vb, vd, not checked by redlatch:",
             "  | git: too large\\u{a}risk: low",

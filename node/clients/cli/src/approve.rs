@@ -4,20 +4,26 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::answer::{Advice, Approved, Declined};
+use redlatch_base::world;
+use redlatch_client::answer::{Advice, Approved, Declined, Latch};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::Question;
 use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_client::lookup::ShortId;
+use redlatch_client::red::show::latches;
 use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
-use redlatch_types::records::{OwnerChallengeV1, Text};
+use redlatch_types::event::{Ground, GroundCause};
+use redlatch_types::records::{ActionPayload, OwnerChallengeV1, ResetPayload, SovereignActionIntentV1, Text};
 use redlatch_types::{EventId, IntentDigest, SubjectId};
 
 use crate::advice;
+
+/// How long the approval of a reset searches the journal for the reasons of its stops.
+const REASONS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
 pub(crate) struct Approve {
@@ -78,15 +84,20 @@ pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format)
 pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
     let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
     let request = approve::Approve { intent, wait: Duration::from_secs(arguments.wait), event_id: arguments.event_id };
-    show_call(&client, intent).await?;
-    let approved = client.approve(&request, confirm("approve", arguments.yes, common.verbose));
+    let frozen = approve::fetch_intent(&client.for_call().await?, intent).await?;
+    show_call(&client, &frozen).await;
+    let stops = match &frozen.payload {
+        ActionPayload::ResetFrozen(reset) if !arguments.yes => describe_stops(&client.for_call().await?, reset).await,
+        _ => Vec::new(),
+    };
+    let approved = client.approve(&request, confirm("approve", arguments.yes, common.verbose, stops));
     common.print(&approved.await?, approved_text)
 }
 
 pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
     let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
     let request = decline::Decline { intent, reason: arguments.reason, event_id: arguments.event_id };
-    let declined = client.decline(&request, confirm("decline", arguments.yes, common.verbose));
+    let declined = client.decline(&request, confirm("decline", arguments.yes, common.verbose, Vec::new()));
     common.print(&declined.await?, declined_text)
 }
 
@@ -103,10 +114,9 @@ async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Resul
 }
 
 /// Shows what belongs to a guarded call or a promotion. Does nothing for another intent.
-async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
-    let intent = approve::fetch_intent(&client.for_call().await?, intent).await?;
-    let Some(payload) = &call_of(&intent) else {
-        return Ok(());
+async fn show_call(client: &Client, intent: &SovereignActionIntentV1) {
+    let Some(payload) = &call_of(intent) else {
+        return;
     };
     let is_promotion = intent.promoted_manifest().is_some();
     match client.call_preview(payload, &intent.proposer_subject_id).await {
@@ -129,7 +139,33 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
         }
         Err(failure) => note(&format!("WARNING: cannot show what this call does: {}", escape::value(&failure.text))),
     }
-    Ok(())
+}
+
+/// One text for each stop that a reset ends. A node reports them, and nothing proves them.
+async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
+    let grounds = client.in_force().await.map(|it| it.grounds).unwrap_or_default();
+    let latches = world::timeout(REASONS_TIMEOUT, latches(client)).await;
+    let latches = latches.ok().and_then(Result::ok).unwrap_or_default();
+    let texts = reset.grounds.iter().map(|number| match grounds.iter().find(|it| it.number == *number) {
+        Some(ground) => stop_text(ground, &latches),
+        None => format!("no node has said which stop ground {number} is; run: redlatch red show"),
+    });
+    texts.collect()
+}
+
+/// What a stop covers, and why it was raised.
+fn stop_text(ground: &Ground, latches: &[Latch]) -> String {
+    let scopes = Vec::from_iter(ground.scopes.iter().map(ToString::to_string)).join(", ");
+    let start = format!("ground {} is the stop of {}, as a node reports it", ground.number, escape::value(&scopes));
+    let GroundCause::Latch(number) = &ground.cause else {
+        return format!("{start}; cause: {}", ground.cause);
+    };
+    let Some(latch) = latches.iter().find(|it| it.latch.0 == number.0) else {
+        return format!("{start}; for its reason, run: redlatch red show");
+    };
+    let author = latch.ordered_by.as_deref().unwrap_or("the sender of the stop");
+    let reason = screen::frame(author, &[("reason", latch.reason.as_str())], screen::columns(std::io::stderr()));
+    format!("{start}\n{}", reason.trim_end())
 }
 
 /// The client of a person who confirms in the terminal, unless `yes` is set.
@@ -142,13 +178,16 @@ pub(crate) fn client_of_person(yes: bool, common: &Common) -> Result<Client, Fai
     Ok(client)
 }
 
-/// Shows the question and the advice, and asks the person to type `word`.
-fn confirm(word: &'static str, yes: bool, verbose: bool) -> impl approve::Confirm {
+/// Shows the question, the `stops` that it is about and the advice, and asks the person to type `word`.
+fn confirm(word: &'static str, yes: bool, verbose: bool, stops: Vec<String>) -> impl approve::Confirm {
     move |question: &Question, advice: &[Advice]| {
         let short_summary = question.short_summary.as_deref().filter(|_| !verbose);
         note(&challenge_text(question, short_summary));
         if short_summary.is_some() {
             note("these are only the changes; --verbose shows the whole constitution");
+        }
+        for stop in &stops {
+            note(stop);
         }
         if !advice.is_empty() {
             note(advice::text(advice, std::io::stderr()).trim_end());
@@ -162,7 +201,7 @@ fn challenge_text(question: &Question, short_summary: Option<&str>) -> String {
     let challenge = &question.challenge;
     let summary = String::from_utf8_lossy(&challenge.canonical_summary.0);
     let until = output::time(challenge.expires_at);
-    let approver = format!("{}, valid until {until}", challenge.approver_subject_id);
+    let approver = format!("{}, if you answer before {until}", challenge.approver_subject_id);
     screen::approval(short_summary.unwrap_or(&summary), &question.intent, &approver)
 }
 
@@ -173,10 +212,15 @@ fn ask_for(word: &str, challenge: &OwnerChallengeV1) -> Result<bool, Failure> {
 }
 
 fn approved_text(answer: &Approved) -> String {
+    let state = match answer.stage.as_str() {
+        "in_force" => "the change is in force",
+        "committed" => "committed: the decision is final",
+        other => other,
+    };
     output::outcome_lines(&[
         ("approved", answer.intent.clone()),
         ("by", answer.approver.clone()),
-        ("stage", answer.stage.clone()),
+        ("state", state.to_owned()),
         ("position", answer.position.to_string()),
     ])
 }

@@ -39,9 +39,19 @@ impl Proposal {
 pub fn text(answer: &Proposed) -> String {
     output::outcome_lines(&[
         ("proposed", answer.intent.to_string()),
-        ("decided by", answer.decided_by.clone()),
+        ("decision", format!("up to {}", decider(&answer.decided_by))),
         ("event id", answer.event_id.to_string()),
     ])
+}
+
+/// Who decides, for people. `decided_by` is the word in a JSON answer.
+pub fn decider(decided_by: &str) -> &str {
+    match decided_by {
+        "HUMAN" => "persons",
+        "AGENT_QUORUM" => "redlatch's verifiers",
+        "POLICY" => "a rule that persons have set",
+        other => other,
+    }
 }
 
 /// A subject with its key.

@@ -1,6 +1,7 @@
 //! The screen on which a person decides.
 //!
 //! ```text
+//!   request: operator wants to end a stop
 //!   proposed by: operator                 who, what, on what, the risk, what happens next
 //!   what: clear ground 1
 //!   …
@@ -46,7 +47,30 @@ pub fn approval(summary: &str, intent: &SovereignActionIntentV1, approver: &str)
     let next: Vec<Fact<'_>> = key.into_iter().chain([next]).collect();
     let author = intent.proposer_subject_id.as_str();
     let columns = columns(io::stderr());
-    of_summary(summary, &next, ("approver", approver), author, columns)
+    let mut shown = String::new();
+    push_wrapped(&mut shown, ("request", &request(author, &intent.payload)), CONTINUED, columns);
+    shown + &of_summary(summary, &next, ("you sign as", approver), author, columns)
+}
+
+/// What the proposer asks for, in one plain sentence.
+fn request(proposer: &str, payload: &ActionPayload) -> String {
+    let what = match payload {
+        ActionPayload::Land(land) => {
+            let reference = land.resource.reference.as_str();
+            let branch = reference.strip_prefix("refs/heads/").map(|it| format!("the branch {it}"));
+            return format!("{proposer} wants to land a change on {}", branch.as_deref().unwrap_or(reference));
+        }
+        ActionPayload::ConstitutionAmend(_) => "change the rules",
+        ActionPayload::ModeActivate(_) => "change how much is decided without persons",
+        ActionPayload::GrantChange(_) => "change a permission",
+        ActionPayload::SubjectChange(_) => "change who takes part",
+        ActionPayload::KeyChange(_) => "change the keys with which persons approve",
+        ActionPayload::ResetFrozen(reset) if reset.grounds.len() > 1 => "end several stops",
+        ActionPayload::ResetFrozen(_) => "end a stop",
+        _ if payload.class().is_external() => "carry out the action below",
+        _ => "make the change below",
+    };
+    format!("{proposer} wants to {what}")
 }
 
 /// The screen for the signature of an act of the root. `summary` lists its terms.
@@ -139,9 +163,9 @@ fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
 /// What an approved action does.
 pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
     if !payload.class().is_external() {
-        "the change takes effect, and cancels earlier permissions that are unused".to_owned()
+        "the change takes effect, and unfinished requests must be made again".to_owned()
     } else if payload.land().is_some() {
-        format!("{executor} may move the branch once")
+        format!("the change may land once; {executor} moves the branch")
     } else if payload.call().is_some() {
         format!("{executor} may start this call once, with its credentials")
     } else {
@@ -323,6 +347,7 @@ mod tests {
 
     #[test]
     fn says_what_an_approval_permits() {
+        assert_eq!(request("operator", &reset("x")), "operator wants to end a stop");
         assert!(consequence(&reset("x"), "gate").starts_with("the change takes effect"));
     }
 }

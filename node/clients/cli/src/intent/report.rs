@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use redlatch_client::answer::{Decision, EventView, IntentLeaf, IntentReport, Vote};
 use redlatch_client::describe;
-use redlatch_terminal::{output, screen};
+use redlatch_terminal::{output, proposal, screen};
 
 use crate::advice::{self, short};
 
@@ -65,7 +65,10 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
         ("action", format!("{} {}, {}", report.action, report.resource, short(change))),
         ("proposer", report.proposer.clone()),
     ];
-    let verdict = decision.sentinel.verdict.as_deref().unwrap_or("has not answered");
+    let verdict = match decision.sentinel.verdict.as_deref() {
+        Some("GREEN") => "GREEN: this watchdog saw no reason to stop",
+        other => other.unwrap_or("has not answered"),
+    };
     pairs.push(("sentinel", format!("{verdict} {}", decision.sentinel.reason).trim_end().to_owned()));
     pairs.push(("decided by", decided_by(decision)));
     if !report.missing.is_empty() {
@@ -88,11 +91,8 @@ fn decided_by(decision: &Decision) -> String {
         };
         names.push(format!("{} of {} approve, {place}", approving(decision).count(), decision.votes.len()));
     }
-    if names.is_empty() {
-        decision.decided_by.clone()
-    } else {
-        format!("{}: {}", decision.decided_by, names.join(", "))
-    }
+    let decider = proposal::decider(&decision.decided_by);
+    if names.is_empty() { decider.to_owned() } else { format!("{decider}: {}", names.join(", ")) }
 }
 
 fn approving(decision: &Decision) -> impl Iterator<Item = &Vote> {
@@ -107,8 +107,9 @@ fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
         let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
         let mut row = vec![vote.verifier.clone(), vote.failure_domain.clone(), vote_text];
         let is_signer = decision.signers.contains(&vote.verifier);
+        let without_signature = if vote.verdict.as_deref() == Some("APPROVE") { "not needed" } else { "-" };
         if signed {
-            row.push(if is_signer { "yes" } else { "-" }.to_owned());
+            row.push(if is_signer { "yes" } else { without_signature }.to_owned());
         }
         row
     };
@@ -209,10 +210,18 @@ mod tests {
     fn begins_with_the_state_and_names_who_decided() {
         let text = of(&report("done", "the branch is at 1c", true));
         assert!(text.starts_with("state       done: "), "{text}");
-        assert!(text.contains("decided by  HUMAN: alice"), "{text}");
+        assert!(text.contains("decided by  persons: alice"), "{text}");
         assert!(!text.contains("not proven"), "{text}");
         let text = of(&report("declined", "declined by bob: too late", true));
         assert!(text.starts_with("state       declined by bob: too late"));
+    }
+
+    #[test]
+    fn explains_an_approval_without_a_signature() {
+        let mut decision = report("done", "", true).decision;
+        decision.signers = vec!["va".to_owned()];
+        decision.votes[0].verdict = Some("APPROVE".to_owned());
+        assert_eq!(votes(&decision).1, [["vd", "west", "APPROVE", "not needed"]]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ pub(crate) const BASE_FAILS: &str = "its base fails too";
 pub(crate) const SETUP_OUTAGE: &str = "the setup fails on its base too";
 
 /// Texts in a log, in lower case, and what they usually mean. The first match counts.
-const CAUSES: [(&[&str], &str); 11] = [
+const CAUSES: [(&[&str], &str); 12] = [
     (
         &["may not reach the address of"],
         "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
@@ -40,6 +40,10 @@ const CAUSES: [(&[&str], &str); 11] = [
             "dns error",
         ],
         "a download has failed: a setup needs a registry that this machine reaches, and --setup '' leaves it out; the check itself needs --host or --network",
+    ),
+    (
+        &["pyenv: cannot rehash"],
+        "pyenv's folder is read-only for a check: install with python3 -m venv .venv && .venv/bin/pip install …, and run the tests with .venv/bin/python",
     ),
     (&["no tests ran"], "the command finds no tests: name another one with --check"),
     (
@@ -87,6 +91,7 @@ mod tests {
         for (log, remedy) in [
             ("ModuleNotFoundError: No module named 'six'", "a dependency"),
             ("/bin/sh: 1: jest: not found", "a program"),
+            ("pyenv: cannot rehash: /home/a/.pyenv/shims isn't writable", ".venv/bin/pip"),
             ("npm error code EAI_AGAIN", "--network"),
             ("EAI_AGAIN\nredlatch: the setup has no network", "setup_network"),
         ] {

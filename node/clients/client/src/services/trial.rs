@@ -100,8 +100,9 @@ pub async fn run(
         Some(_) if has_no_tests => (
             TrialVerdict::NoTests,
             format!(
-                "passes on {head}, and fails if the source files are broken, but no test has reported a result. A compiler's \
-                 error alone proves no test."
+                "passes on {head}, and fails if the source files are broken, but no test has reported a result, so it may \
+                 run no tests. Make the command list its tests (often with -v), or write JUnit XML or TAP into \
+                 ${REPORTS_VARIABLE}."
             ),
         ),
         Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
@@ -115,17 +116,18 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
     let protection = check.options().protection;
     match protection {
         TestProtection::Report if report.names_its_tests() => {
-            format!("{}; persons decide a landing after which one of them no longer runs", report.summary())
+            format!("{}; a commit that removes or skips one of these tests needs a person's approval", report.summary())
         }
         TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
-            "{}; persons decide a landing after which fewer pass, or that changes a script of the check. An option such as -v \
-             would name the tests.",
+            "{}; a commit needs a person's approval if fewer pass, or if it changes a script that starts the tests. An option \
+             such as -v would name the tests.",
             report.summary()
         ),
-        TestProtection::Report => format!(
-            "no test report was found, so persons decide a landing that changes a script of the check. The command can write \
-             JUnit XML or TAP into ${REPORTS_VARIABLE}."
-        ),
+        TestProtection::Report => {
+            "without test results, a commit needs a person's approval if it changes a script that starts the tests, such as a \
+             run-tests.sh"
+                .to_owned()
+        }
         _ => protection.meaning().to_owned(),
     }
 }

@@ -23,7 +23,7 @@ pub fn reason(text: &str) -> Result<Text, String> {
 
 /// What a person reads after their decline. `ended` says whether the intent has ended.
 pub fn what_follows(ended: bool) -> &'static str {
-    if ended { "the intent has ended" } else { "other persons can still approve it" }
+    if ended { "the request has ended" } else { "other persons can still approve it" }
 }
 
 /// A person's no to an intent.

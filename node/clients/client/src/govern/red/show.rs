@@ -128,7 +128,11 @@ struct Latches {
     closed_by_transaction: BTreeMap<TransactionId, IntentDigest>,
 }
 
-async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
+/// All latches, as a node reports them. Reads the whole journal.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
     let mut journal = Latches::default();
     let mut leaves = Tail::until_end(&client.nodes, 0);
     loop {
