@@ -402,7 +402,7 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     assert_eq!(raised.code, Some(0), "{raised:#?}");
     eventually("the stop is terminal", STEP_TIMEOUT, || is_terminal(&organism).then_some(()));
     let stopped = organism.commit("stopped");
-    let words_of_stop = ["sentinel_required", "a RED", "redlatch propose reset"];
+    let words_of_stop = ["sentinel_required", "a RED", "redlatch status shows who ordered the stop"];
     let refused = organism.land(&stopped, LAND_TIMEOUT_S);
     refused.assert_exit(REFUSED, &words_of_stop);
 

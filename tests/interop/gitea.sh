@@ -50,7 +50,7 @@ requests_land() {
     number="$(request second)"
     # Git would take these names for main.
     for name in heads/refs/heads/main tags/refs/heads/main tags/main; do expect 1 protected git push origin "HEAD:refs/$name"; done
-    expect 0 'check test: passed' redlatch land --wait 600 --pr 1
+    expect 0 'check "test" passed' redlatch land --wait 600 --pr 1
     same "$(head_of main)" "$(head_of first)" "the head of a request lands unchanged"
     expect 0 landed redlatch land --wait 600 --pr "$number"
     git fetch --quiet

@@ -1,6 +1,7 @@
 //! `redlatch land`.
 
 mod summary;
+mod wording;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -111,7 +112,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     let summary = Arc::new(Mutex::new(Summary::default()));
     let client = client.with_reporter(short_reporter(Arc::clone(&summary)));
     let done = land_with(&client, arguments, common, Some(&*summary)).await;
-    done.map_err(|failure| summary::shorten_ids(correct_hint(failure), &commands))
+    done.map_err(|failure| summary::shorten_ids(wording::refusal(correct_hint(failure)), &commands))
 }
 
 /// Replaces the advice to continue with an id. Without an id, the same command makes the same commit and finds its intent.

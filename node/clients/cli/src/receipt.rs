@@ -97,7 +97,7 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
         }
         ReceiptCommand::Fetch { address, position, wait } => {
             let fetched = audit::fetch_receipts(Path::new("."), address, *position, Duration::from_secs(*wait)).await?;
-            common.print(&fetched, |it| format!("receipts  {}\n", it.receipts))
+            common.print(&fetched, |it| format!("proofs of approval (receipts) now in this clone: {}\n", it.receipts))
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {
             Ok(valid) => common.print(&valid, text),

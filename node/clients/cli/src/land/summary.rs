@@ -15,6 +15,8 @@ use redlatch_client::{Failure, Progress, Step, escape};
 use redlatch_terminal::output::progress::{short_id, short_line};
 use redlatch_types::Name;
 
+use super::wording;
+
 const WAITS_FOR_DECISION: &str = "waiting for the decision";
 const WAITS_FOR_PERSONS: &str = "waiting for persons";
 /// The hexadecimal digits of a digest.
@@ -53,7 +55,7 @@ impl Summary {
                 self.waits_for = "uploading the commit".to_owned();
                 return short_line(progress).filter(|_| !std::mem::replace(&mut self.has_begun, true));
             }
-            Progress::Check(name, state) => return self.add_check(name, state, progress.to_string()),
+            Progress::Check(name, state) => return self.add_check(name, state),
             Progress::Detail(text) => text.clone(),
             Progress::Queued(_) => "waiting in the queue".to_owned(),
             Progress::WaitingForPersons(_) => WAITS_FOR_PERSONS.to_owned(),
@@ -68,6 +70,7 @@ impl Summary {
             }
             Progress::WaitingForNodes if self.waits_for.is_empty() => progress.to_string(),
             Progress::Ballot(line) if line.ends_with(" received for the policy") => return None,
+            Progress::Ballot(_) => return short_line(progress).and_then(wording::note),
             Progress::Step(_, Step::Frozen(_))
             | Progress::WaitingForNodes
             | Progress::CommitNamed(..)
@@ -81,7 +84,8 @@ impl Summary {
         None
     }
 
-    fn add_check(&mut self, name: &Name, state: &str, line: String) -> Option<String> {
+    fn add_check(&mut self, name: &Name, state: &str) -> Option<String> {
+        let line = wording::check_line(name, state);
         if state.starts_with("running ") || state.starts_with("waiting ") {
             self.waits_for.clone_from(&line);
             self.running.insert(name.clone(), line);
@@ -102,7 +106,7 @@ impl Summary {
         if passed.len() < 2 {
             return passed.into_values().next();
         }
-        Some(format!("checks {}: passed", Vec::from_iter(passed.keys().map(ToString::to_string)).join(", ")))
+        Some(format!("checks {} passed", Vec::from_iter(passed.keys().map(|it| format!("\"{it}\""))).join(", ")))
     }
 
     /// The answer of a good landing: what is checked, who has decided, what has landed where, and what comes next.
@@ -113,11 +117,13 @@ impl Summary {
             Vec::from_iter([approval].into_iter().chain(self.declines.iter().map(String::as_str))).join("; ");
         let branch = escape::value(landed.r#ref.strip_prefix("refs/heads/").unwrap_or(&landed.r#ref));
         let origin = if *is_origin { ", which is origin" } else { "" };
+        let has_proof = push_command.as_ref().is_some_and(|it| it.starts_with("redlatch receipt fetch "));
+        let proof = if has_proof { ", with the proof of its approval" } else { "" };
         let lines = [
             self.take_checks(),
             Some(format!("{decision}; details: redlatch intent show {}", short_id(&landed.intent))),
             Some(format!("landed {} on {branch} in {}{origin}", short_id(&landed.new), escape::value(address))),
-            push_command.as_ref().map(|it| format!("origin lacks this commit; to publish it: {}", escape::value(it))),
+            push_command.as_ref().map(|it| format!("to push it to origin{proof}: {}", escape::value(it))),
             pull_command.as_ref().map(|it| format!("your branch lacks this commit; to get it: {}", escape::value(it))),
         ];
         lines.into_iter().flatten().map(|it| it + "\n").collect()
@@ -159,19 +165,20 @@ mod tests {
             for step in [check("test", "running on r1: make"), check("lint", "passed on r2 after 1 s")] {
                 assert!(summary.add(&step).is_empty());
             }
-            assert_eq!(summary.waits_for, "check test: running on r1: make");
+            assert_eq!(summary.waits_for, "check \"test\" is running: make");
             assert!(summary.add(&check("test", "passed on r1 after 9 s")).is_empty());
             assert!(summary.add(&Progress::Rebased("a".to_owned(), "b".to_owned())).is_empty());
         }
-        assert_eq!(summary.take_checks().unwrap(), "checks lint, test: passed");
+        assert_eq!(summary.take_checks().unwrap(), "checks \"lint\", \"test\" passed");
     }
 
     #[test]
     fn what_persons_must_know_prints_at_once_and_only_once() {
         let mut summary = Summary::default();
-        summary.add(&check("test", "passed on r1"));
+        summary.add(&check("test", "passed on r1 after 1 s"));
         let weakened = check("test", "persons decide: a.test is removed");
-        assert_eq!(summary.add(&weakened), ["check test: passed on r1".to_owned(), weakened.to_string()]);
+        let lines = ["check \"test\" passed in 1 s", "check \"test\" needs a person's approval: a.test is removed"];
+        assert_eq!(summary.add(&weakened), lines);
         assert!(summary.add(&weakened).is_empty());
         let mut ballot = |line: &str| summary.add(&Progress::Ballot(line.to_owned()));
         assert_eq!(ballot("note   waiting for 1 approval"), ["waiting for 1 approval"]);

@@ -86,7 +86,7 @@ async fn a_good_landing_prints_the_same_few_lines_in_a_terminal_and_redirected()
     for (commit, text) in [(&b[..12], on_screen), (&c[..12], redirected)] {
         let lines = Vec::from_iter(text.lines());
         assert!((3..=6).contains(&lines.len()) && !text.contains(['\r', '\x1b']), "{text}");
-        assert_eq!(lines[0], format!("landing commit {commit} on main of repo"));
+        assert_eq!(lines[0], format!("landing commit {commit} on main"));
         assert!(lines[1].starts_with("approved by "), "{text}");
         assert!(lines[2].starts_with(&format!("landed {commit} on main in ")), "{text}");
         for word in ["event id", "position", "marker", "frozen", "outcome", "effect_"] {

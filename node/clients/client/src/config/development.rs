@@ -14,6 +14,7 @@ use crate::failure::Failure;
 
 /// How long a process on this machine may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+const NOT_RUNNING: &str = "this development organism is not running";
 
 impl ClientConfig {
     pub(crate) fn development_folder(&self) -> Option<&Path> {
@@ -38,7 +39,7 @@ impl ClientConfig {
         let folder = self.development_folder()?.canonicalize().ok()?;
         let folder = escape::shell_word(&folder.to_string_lossy());
         let are_down = self.is_locked() != Some(true) && self.nodes.values().all(|it| is_down(it));
-        are_down.then(|| format!("this development organism is not running: start it with redlatch dev {folder}"))
+        are_down.then(|| format!("{NOT_RUNNING}: start it with redlatch dev {folder}"))
     }
 
     /// Says in a failure how to start a development organism that is not running.
@@ -50,12 +51,16 @@ impl ClientConfig {
         let Some(start) = self.start_hint() else { return failure };
         // The general advice for an outage only leads back to this hint.
         let is_general = failure.hint == ProcessError::hint(&CallError::Unavailable(String::new()));
+        if is_general && self.has_dev_ended() {
+            let command = start.trim_start_matches(NOT_RUNNING).trim_start_matches(": ");
+            return Failure { text: NOT_RUNNING.to_owned(), ..failure }.hint(command);
+        }
         match &failure.hint {
-            Some(own) if !(is_general && self.has_dev_ended()) => {
+            Some(own) => {
                 let both = format!("{start}; then: {own}");
                 failure.hint(both)
             }
-            _ => failure.hint(start),
+            None => failure.hint(start),
         }
     }
 }
@@ -87,7 +92,8 @@ mod tests {
         lock.unlock().expect("held");
         assert!(config.has_dev_ended());
         let failure = config.with_start_hint(CallError::Unavailable(String::new()).into());
-        assert_eq!(failure.hint, config.start_hint());
+        assert_eq!(failure.text, NOT_RUNNING);
+        assert!(failure.hint.is_some_and(|it| it.starts_with("start it with redlatch dev ")));
 
         let by_hand = TcpListener::bind("127.0.0.1:0").expect("a port");
         let sentinel = by_hand.local_addr().expect("bound").to_string();

@@ -89,7 +89,7 @@ impl FailureCause {
     /// What the reader can do, if that is the same for every failure with this cause.
     pub(crate) fn hint(self) -> Option<&'static str> {
         Some(match self {
-            Self::Stopped => "try again after persons have ended the stop with redlatch propose reset",
+            Self::Stopped => "redlatch status shows who ordered the stop, why, and how persons end it",
             Self::EpochEnded => "propose the action again, for a landing with redlatch land",
             Self::BranchMoved => "run redlatch land --rebase",
             Self::AlreadyLanded => "there is nothing to land",

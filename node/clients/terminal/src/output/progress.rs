@@ -92,7 +92,7 @@ pub fn short_line(progress: &Progress) -> Option<String> {
         Progress::Landing(commit, branch) => {
             let reference = branch.reference.as_str();
             let name = reference.strip_prefix("refs/heads/").unwrap_or(reference);
-            format!("landing commit {} on {name} of {}", short_id(commit), branch.repository)
+            format!("landing commit {} on {name}", short_id(commit))
         }
         Progress::Step(_, Step::Frozen(intent)) => format!("waiting for the decision on intent {}", short_id(intent)),
         Progress::Step(_, Step::Declined(text)) => text.clone(),

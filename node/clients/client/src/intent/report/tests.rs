@@ -271,7 +271,7 @@ fn each_cause_of_a_missing_green_has_its_own_words_and_hint() {
     check(&world, no_progress(), ended);
     let red = Outbox::new().red(&world, &RedScope::Everything);
     world.latch(red);
-    check(&world, silent, ["refused", "a RED", "propose reset"]);
+    check(&world, silent, ["refused", "a RED", "redlatch status"]);
 }
 
 #[test]
