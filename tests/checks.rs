@@ -238,7 +238,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     let landed = Answer::of(&mut clone.command("agent", "land"));
     let landed_line = format!("\nlanded {} on main in ", &commit[..12]);
     landed.assert_exit(0, &["landing commit "]);
-    for part in ["check test: passed on runner", "\napproved by the verifiers; ", &landed_line] {
+    for part in ["check \"test\" passed in ", "\napproved by the verifiers; ", &landed_line] {
         assert!(landed.out.contains(part), "{landed:#?}");
     }
     assert!(landed.err.lines().chain(landed.out.lines()).count() <= 6, "{landed:#?}");

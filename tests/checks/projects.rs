@@ -57,7 +57,7 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     land("notes", "3", "setup from the cache");
     stop(first);
 
-    clone.run("--deadline 1 land").assert_exit(UNAVAILABLE, &["is not running: start it with redlatch dev"]);
+    clone.run("--deadline 1 land").assert_exit(UNAVAILABLE, &["is not running", "start it with redlatch dev"]);
     // Commit 18f018a7 has not written this file.
     std::fs::remove_file(clone.organism.join("made-for")).expect("removed");
     let again = dev(&clone, &options, &[]);

@@ -34,7 +34,7 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     let folder = StateFolder::new("reports");
     let clone = project(&folder, RUN);
     let options = ["--repo", ".", "--check", "sh check.sh"];
-    let first = dev(&clone, &options, &["2 tests passed; persons decide a landing after which one"]);
+    let first = dev(&clone, &options, &["2 tests passed; a commit that removes or skips one"]);
     let answers = "can land    yes\nwaiting     nothing\nstops       none\n";
     eventually("a short status", STEP_TIMEOUT, || {
         Some(clone.run("status").out).filter(|it| it.starts_with(answers) && !it.contains("NODE"))
@@ -59,7 +59,7 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     stop(first);
     let since = std::time::Instant::now();
     let ended = "this development organism is not running: start it with redlatch dev";
-    clone.run("--deadline 600 land").assert_exit(UNAVAILABLE, &[ended]);
+    clone.run("--deadline 600 land").assert_exit(UNAVAILABLE, &["is not running", "start it with redlatch dev"]);
     let status = clone.run("--deadline 600 status");
     assert!(status.code == Some(1) && status.out.starts_with(&format!("can land    no, {ended}")), "{status:#?}");
     assert!(since.elapsed().as_secs() < 60, "no command may wait for its deadline");

@@ -38,7 +38,7 @@ try() {
         echo text >README && commit
         redlatch --dir "$PWD.organism" land >"$PWD.log" 2>&1
         sed -i s/42/43/ "$2" && commit
-        redlatch --dir "$PWD.organism" land >"$PWD.log" 2>&1 && false
+        redlatch --dir "$PWD.organism" land --verbose >"$PWD.log" 2>&1 && false
         grep -q 'check test has failed .*setup from the cache; its base passes' "$PWD.log"
     fi
     kill $! && wait $!

@@ -99,7 +99,8 @@ pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
     let failure = Failure::new(ExitCode::Refused, format!("refused: {}{text}", code.unwrap_or_default()));
     match (end.cause, refusal) {
         (RequestEnd::SentBack, _) => {
-            failure.caused_by(FailureCause::Declined).hint("make these changes, commit, and run redlatch land again")
+            let hint = "if the reason asks for changes, commit them, and run redlatch land again";
+            failure.caused_by(FailureCause::Declined).hint(hint)
         }
         (RequestEnd::Conflict, _) => {
             failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, and run redlatch land again")
