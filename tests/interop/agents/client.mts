@@ -10,7 +10,7 @@ type Arguments = Record<string, unknown>;
 type Reply = {
   state: string;
   code?: string;
-  next: { tool?: string; arguments?: Arguments };
+  next: { text: string; tool?: string; arguments?: Arguments };
   untrusted_data: Arguments;
 };
 
@@ -38,7 +38,9 @@ await call("wait", { landing });
 assert.match(String((await call("check_log", {})).untrusted_data.end), /typescript.test/);
 await call("receipt", { intent });
 await call("withdraw", { intent }, "refused");
-assert.deepEqual((await call("queue", {})).untrusted_data.entries, []);
+const empty = await call("queue", {});
+assert.deepEqual(empty.untrusted_data.entries, []);
+assert.equal(empty.next.text, "The queue is empty.");
 await call("journal", { limit: 3 });
 assert.deepEqual((await call("autonomy", {})).untrusted_data, { is_measured: false, standings: [] });
 const { mission } = (await call("mission_new", { brief: 'goal = "Try"\n[[steps]]\nland = "main"' })).untrusted_data;

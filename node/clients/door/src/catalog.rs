@@ -92,7 +92,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "land",
             Proposes,
             landing::land,
-            "Lands a commit on a protected branch, in place of git push. redlatch runs the checks, and then its verifiers or persons decide.",
+            "Lands a commit on a protected branch, in place of git push. redlatch runs the checks, and then its verifiers or persons decide. In the answer, `landing` is the id for `wait`, and `request` (in the queue) and `intent` (up for approval) are ids for `withdraw`.",
         ),
         Operation::new(
             "actions",
@@ -110,13 +110,13 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "wait",
             Continues,
             operations::wait,
-            "Waits for the result of `land` or `call`, or for your next step in a mission. Repeat it while the state is waiting.",
+            "Waits for the result of `land`, for a command that redlatch runs for you, or for your next step in a mission. Repeat it while the state is waiting.",
         ),
         Operation::new(
             "withdraw",
             Records,
             landing::withdraw,
-            "Withdraws a landing or a call of yours, unless its approval is already final.",
+            "Withdraws your landing, or a command that you have asked redlatch to run, unless its approval is already final.",
         ),
         Operation::new("queue", Reads, landing::queue, "Lists the landing requests, and what each one waits for."),
         Operation::new(
@@ -165,7 +165,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 23]> = LazyLock::new(|| {
             "north",
             Asks,
             brain::north,
-            "Says where to start a task: the best files and symbols, notes on them, and who works on them. If the verdict is abstain, it does not know.",
+            "Says where to start a task: the best files and symbols, notes that agents and persons have left on them, and who works on them. Its verdict is act (start there), verify (read them first) or abstain (it does not know).",
         ),
         Operation::new(
             "seek",

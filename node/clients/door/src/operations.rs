@@ -26,7 +26,7 @@ pub(crate) struct Wait {
     landing: Option<Key>,
     /// Only if you were given a mission (a tracked task): its name, such as m7.
     mission: Option<Mission>,
-    /// The `intent` in the answer of `call`.
+    /// Only if you have asked redlatch to run a command: the id `intent` in that answer.
     call: Option<Digits>,
 }
 

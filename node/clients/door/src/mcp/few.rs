@@ -25,12 +25,12 @@ pub(super) const STATUS: &str = "status";
 const MANIFEST: &str = "manifest";
 /// What `more` says about each tool that the list may lack.
 const PURPOSES: [(&str, &str); 18] = [
-    ("actions", "list guarded actions"),
-    ("call", "request a guarded action"),
+    ("actions", "list deployments and other commands that redlatch runs for you after approval"),
+    ("call", "ask for such a command"),
     ("queue", "list waiting landings"),
-    ("receipt", "prove a landing"),
+    ("receipt", "get signed proof of what became of a landing"),
     ("journal", "read past decisions"),
-    ("autonomy", "see your track record"),
+    ("autonomy", "see whether you may land without a person"),
     ("mission_new", "start a tracked task"),
     ("mission_next", "get its next step"),
     ("mission_update", "report on it"),
@@ -40,8 +40,8 @@ const PURPOSES: [(&str, &str); 18] = [
     ("impact", "see what a change reaches"),
     ("remember", "keep a note"),
     ("recall", "read notes"),
-    ("prove", "prepare a file for apply"),
-    ("apply", "commit a patch"),
+    ("prove", "see what editing a file affects, which apply requires"),
+    ("apply", "turn a patch into a commit, without landing it"),
     ("jobs", "list indexing jobs"),
 ];
 /// How long the nodes may delay the start.

@@ -354,7 +354,10 @@ impl Record {
         let sentences = [
             (true, "The commit has landed."),
             (answer.creates_protected_ref, "The landing has created the branch, which is protected."),
-            (location.push_command.is_some(), "Origin is not updated: tell your user about location.push_command."),
+            (
+                location.push_command.is_some(),
+                "Origin is not updated. Tell your user that location.push_command pushes the commit there and, after a landing through the queue, the proof of its approval.",
+            ),
             (location.pull_command.is_some(), "Update your branch with location.pull_command."),
         ];
         let text = Vec::from_iter(sentences.iter().filter(|(applies, _)| *applies).map(|(_, text)| *text)).join(" ");
@@ -429,9 +432,9 @@ impl Record {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
-    /// The `intent` in the answer of `land`, `wait` or `call`.
+    /// Only if the earlier answer has no `request`: its id `intent`.
     intent: Option<Digits>,
-    /// The `request` in the answer of `land` or `wait`, in place of `intent`.
+    /// The id `request` in the answer of `land` or `wait`. Use it if the answer has one.
     request: Option<Digits>,
     /// Why, for people.
     reason: Option<String>,
@@ -467,5 +470,7 @@ pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply
 }
 
 pub(crate) async fn queue(door: Arc<Door>, _: Nothing) -> Result<Reply<Queue>, Failure> {
-    Ok(Reply::new(State::Done, door.client.queue().await?, Next::say("These requests go on without you.")))
+    let queue = door.client.queue().await?;
+    let text = if queue.entries.is_empty() { "The queue is empty." } else { "These requests go on without you." };
+    Ok(Reply::new(State::Done, queue, Next::say(text)))
 }
