@@ -131,7 +131,7 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     let rules = clone.json("anna", "governance");
     assert_eq!(rules["human_keys"].as_array().expect("a list").iter().filter(|it| it["person"] == "anna").count(), 2);
     warns("passes on main");
-    assert!(clone.run("status").out.contains("no test has reported a result, so it may run no tests. Make the"));
+    assert!(clone.run("status").out.contains("no test has reported a result that redlatch can read"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";
     std::fs::write(folder.path().join("brief.toml"), brief).expect("writable");
     clone.json("agent", "mission new ../brief.toml");

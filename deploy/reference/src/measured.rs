@@ -11,7 +11,7 @@ const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "targe
 const HEADLINES: [(&str, &str); 3] = [
     ("landing with a ready receipt, p50", "a landing whose tests have already run"),
     ("RED signed to latched at a node, saturated, p50", "a stop on a fully loaded server, until it is recorded"),
-    ("appends per second, 64 clients", "writes to redlatch's log, from 64 clients"),
+    ("appends per second, 64 clients", "writes to the journal, from 64 clients"),
 ];
 
 /// The table of all measures.

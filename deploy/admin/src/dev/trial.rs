@@ -85,14 +85,15 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
             escape::line(&check.setup)
         ));
     }
-    output::note(&format!("check, {}: {}", reach(has("network"), &check.hosts), escape::line(&check.command)));
+    let network = reach(has("network"), &check.hosts);
+    output::note(&format!("every commit must pass this check, {network}: {}", escape::line(&check.command)));
     let what = if check.test_paths.is_empty() {
         "changes how the check runs"
     } else {
         "weakens the tests, or changes how they run"
     };
     output::note(&format!(
-        "a person must approve a commit that {what}; to list the files that count, run: redlatch constitution"
+        "a person must approve a commit that {what}; to see these rules in full, run: redlatch constitution"
     ));
     Ok(())
 }

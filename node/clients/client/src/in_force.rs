@@ -319,7 +319,7 @@ impl InForce {
     pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
         let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
         let text = format!("after the reset, a person must approve each landing of {subjects}");
-        (!subjects.is_empty()).then(|| format!("{text}. To undo that: redlatch propose grant restore"))
+        (!subjects.is_empty()).then(|| format!("{text} (land --ask), until you run: redlatch propose grant restore"))
     }
 }
 

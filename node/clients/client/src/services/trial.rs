@@ -100,9 +100,9 @@ pub async fn run(
         Some(_) if has_no_tests => (
             TrialVerdict::NoTests,
             format!(
-                "passes on {head}, and fails if the source files are broken, but no test has reported a result, so it may \
-                 run no tests. Make the command list its tests (often with -v), or write JUnit XML or TAP into \
-                 ${REPORTS_VARIABLE}."
+                "passes on {head}, and fails if the source files are broken. But no test has reported a result that redlatch \
+                 can read, so a skipped test goes unnoticed. You can still land. To repair it, let the command print each \
+                 test's name, or write JUnit XML or TAP files into the folder that redlatch sets in ${REPORTS_VARIABLE}."
             ),
         ),
         Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
@@ -124,8 +124,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
             report.summary()
         ),
         TestProtection::Report => {
-            "without test results, a commit needs a person's approval if it changes a script that starts the tests, such as a \
-             run-tests.sh"
+            "so a commit also needs a person's approval if it changes any script that the test command starts"
                 .to_owned()
         }
         _ => protection.meaning().to_owned(),
