@@ -12,7 +12,6 @@ mod crew;
 mod ecosystem;
 mod grow;
 mod guests;
-mod kinds;
 mod persons;
 mod process;
 mod processes;
@@ -43,13 +42,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::found::configs::EFFECTOR_FILE;
 use crate::found::init;
 use crate::found::provider::WORKER;
+use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
 use crate::services::binary;
-use kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
 use process::{POLL_INTERVAL, run_tool};
 
+pub use crate::kinds::nodes;
 pub use agents::own_agent;
 pub use child::{Child, stop_now};
-pub use kinds::nodes;
 pub use process::{Process, Program};
 #[cfg(feature = "host")]
 pub(crate) use processes::start_parties;

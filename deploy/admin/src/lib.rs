@@ -24,6 +24,7 @@ pub mod firewall;
 pub mod found;
 mod instance;
 pub mod invite;
+mod kinds;
 
 #[cfg(feature = "host")]
 pub mod node;

@@ -21,7 +21,7 @@ use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::{Enrolment, PartyRole, check_name};
 use crate::found::init::configs::listen;
 use crate::found::install::public_file::PublicFile;
-use crate::{approvers, dev};
+use crate::{approvers, kinds};
 
 /// A new party in the folder of a development organism.
 pub(super) struct LocalParty {
@@ -92,7 +92,7 @@ pub(super) fn peers(organism: Option<&Path>) -> Result<Option<BTreeMap<String, S
         let node: NodeConfig = config::load(&Sources::none().file(&file))?;
         Ok((name, node.listen.peers.to_string()))
     };
-    dev::nodes(organism)?.into_iter().map(address).collect::<Result<_, _>>().map(Some)
+    kinds::nodes(organism)?.into_iter().map(address).collect::<Result<_, _>>().map(Some)
 }
 
 impl LocalParty {

@@ -13,10 +13,10 @@ use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
 
 use super::grow;
-use super::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 use super::process::{Process, run_tool};
 use super::processes::Processes;
 use crate::found::provider::WORKER;
+use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.
 pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {

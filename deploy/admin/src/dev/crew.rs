@@ -16,12 +16,12 @@ use toml::{Table, Value};
 use zeroize::Zeroizing;
 
 use super::grow;
-use super::kinds::names;
 use super::process::run_tool;
 use super::toolchains::{Variables, outermost};
 use crate::found::configs::runner;
 use crate::found::init::configs;
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
+use crate::kinds::names;
 
 /// The brief that the user fills in.
 const BRIEF_FILE: &str = "mission.toml";

@@ -16,13 +16,13 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckV1;
 use toml::{Table, Value};
 
-use super::kinds::{RUNNER, configurations, nodes};
 use super::project::{CHECK, Project, made_for};
 use super::survey::Survey;
 use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
 use crate::found::configs::runner::Sandbox;
 use crate::found::init::Shape;
+use crate::kinds::{RUNNER, configurations, nodes};
 
 /// Refuses the options that only a new organism can take, unless the organism is as they say.
 pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Result<(), Failure> {

@@ -13,9 +13,9 @@ use redlatch_terminal::output;
 use tokio::process::Command;
 
 use super::child::Child;
-use super::kinds::{self, EFFECTOR, GATE_FILE, ProcessKind, repository};
 use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 use crate::found::provider::{REVIEWER, WORKER};
+use crate::kinds::{self, EFFECTOR, GATE_FILE, ProcessKind, repository};
 use crate::services::{binary, page};
 
 /// Pause between two readiness checks.

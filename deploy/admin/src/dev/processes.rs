@@ -8,8 +8,8 @@ use redlatch_client::Failure;
 use redlatch_terminal::{Common, check_not_copied};
 
 use super::child;
-use super::kinds::{GATE, PROCESS_KINDS, ProcessKind, RUNNER, configurations, no_process, repository};
 use super::process::{POLL_INTERVAL, Process};
+use crate::kinds::{GATE, PROCESS_KINDS, ProcessKind, RUNNER, configurations, no_process, repository};
 
 /// The processes of one development organism. Dropping this value kills them.
 pub struct Processes {

@@ -15,12 +15,12 @@ use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
-use super::kinds::names;
 use super::record::is_recorded;
 use super::survey::Survey;
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::init::{self, Shape};
+use crate::kinds::names;
 
 use crate::services::binary;
 

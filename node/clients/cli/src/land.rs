@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{Landed, Location};
 use redlatch_client::lookup::ShortId;
 use redlatch_client::{Client, Failure, FailureCause, Progress, Reporter, Unsuccessful, land, mission};
@@ -115,14 +116,10 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     done.map_err(|failure| summary::shorten_ids(wording::refusal(correct_hint(failure)), &commands))
 }
 
-/// Replaces the advice to continue with an id. Without an id, the same command makes the same commit and finds its intent.
-fn repeat_without_id(mut failure: Failure) -> Failure {
-    for advice in ["continue with redlatch land … --intent", "run it again with --event-id"] {
-        if let Some((first, _)) = failure.hint.as_deref().and_then(|it| it.split_once(advice)) {
-            failure.hint = Some(format!("{first}run the same command again to continue"));
-        }
-    }
-    failure
+/// Replaces the advice to continue with an event id. Without one, the same command makes the same commit and finds its intent.
+fn repeat_without_id(failure: Failure) -> Failure {
+    let is_open = matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate);
+    if is_open && failure.event_id.is_some() { failure.hint("run the same command again to continue") } else { failure }
 }
 
 impl Land {

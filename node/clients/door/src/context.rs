@@ -63,7 +63,9 @@ impl Door {
     /// Opens the door also while the nodes are down, so that the agent can ask what is wrong.
     pub(crate) async fn open(options: &DoorOptions, common: &Common, ingress: Ingress) -> Result<Arc<Door>, Failure> {
         let common = absolute(common)?;
-        let client = common.client("agent").map_err(explain_missing_configuration)?.with_reporter(Reporter::default());
+        let client =
+            common.client("agent").map_err(|it| if common.names_organism() { it } else { no_configuration() })?;
+        let client = client.with_reporter(Reporter::default());
         client.key()?;
         if options.source.as_os_str() != "." {
             std::env::set_current_dir(&options.source).map_err(FileError::io("enter", &options.source))?;
@@ -117,10 +119,7 @@ impl Door {
 }
 
 /// Other commands find the organism of the current clone, so a user expects that of a server too.
-fn explain_missing_configuration(failure: Failure) -> Failure {
-    if !failure.text.starts_with("no configuration") {
-        return failure;
-    }
+fn no_configuration() -> Failure {
     usage("no configuration: this server takes none from the current folder, because others may control that folder")
         .hint("run redlatch attach claude (or codex, cursor, gemini), or pass --dir DIR or --config PATH")
 }

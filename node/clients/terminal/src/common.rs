@@ -73,10 +73,15 @@ impl Common {
         }
     }
 
+    /// Whether an option or a variable names an organism.
+    pub fn names_organism(&self) -> bool {
+        self.config.is_some() || self.dir.is_some() || is_configured_by_variable()
+    }
+
     /// Uses the organism that the current clone records, unless an option or a variable names one. A stale record fails
     /// only the commands that need a client.
     pub fn use_recorded_organism(&mut self) {
-        if self.config.is_none() && self.dir.is_none() && !is_configured_by_variable() {
+        if !self.names_organism() {
             let clone = CloneRecord::around(Path::new("."));
             self.recorded = clone.as_ref().and_then(CloneRecord::organism);
             self.dir = self.recorded.clone().and_then(Result::ok);

@@ -25,7 +25,7 @@ const DIGEST_DIGITS: usize = 64;
 /// What one command has learned about its landing.
 #[derive(Default)]
 pub(super) struct Summary {
-    /// What the landing waits for now.
+    /// What the landing is waiting for.
     pub(super) waits_for: String,
     has_begun: bool,
     /// The line of each check that has not ended.

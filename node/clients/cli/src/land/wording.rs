@@ -70,9 +70,7 @@ pub(super) fn refusal(mut failure: Failure) -> Failure {
             failure.text = failure.text.replacen("a RED or another stop covers this intent", "a stop is in force", 1);
         }
         Some(FailureCause::AlreadyLanded) => {
-            if failure.text.ends_with("the commit is already the head of the branch") {
-                "this commit has already landed".clone_into(&mut failure.text);
-            }
+            "this commit has already landed".clone_into(&mut failure.text);
             failure.hint = Some("nothing is left to do; to land more, commit it first".to_owned());
         }
         Some(FailureCause::CheckFailed) => failure.text = failed_check(&failure.text).unwrap_or(failure.text),

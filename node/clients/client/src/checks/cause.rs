@@ -91,7 +91,7 @@ mod tests {
         for (log, remedy) in [
             ("ModuleNotFoundError: No module named 'six'", "a dependency"),
             ("/bin/sh: 1: jest: not found", "a program"),
-            ("pyenv: cannot rehash: /home/a/.pyenv/shims isn't writable", ".venv/bin/pip"),
+            ("pyenv: cannot rehash: ~/.pyenv/shims isn't writable", ".venv/bin/pip"),
             ("npm error code EAI_AGAIN", "--network"),
             ("EAI_AGAIN\nredlatch: the setup has no network", "setup_network"),
         ] {

@@ -36,8 +36,6 @@ const EXPIRY: GaugeName = GaugeName::new("redlatch_health_certificate_expiry_mil
 /// Age of the backup in the watcher's folder `backup`. Absent without a usable backup.
 const BACKUP_AGE: GaugeName = GaugeName::new("redlatch_health_backup_age_milliseconds");
 pub(super) const NODES_HAVE_STOP: &str = "the nodes have a stop";
-/// How the problem begins that lists the actuator's scopes.
-pub(super) const ACTUATOR_BLOCKS: &str = "the actuator blocks ";
 const START: &str = "Start it, or run redlatch doctor on its host";
 const EXAMINE: &str = "Run redlatch doctor on their hosts";
 
@@ -229,7 +227,7 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     let text = "the sentinel has signed a RED whose stop is not complete";
     let open = has_open_red.then(|| stop(text).of(format!("sentinel/{sentinel}")));
     let held = hold.filter(|it| !it.held.is_empty()).map(|hold| {
-        let text = format!("{ACTUATOR_BLOCKS}{}", hold.held.join(", "));
+        let text = format!("the actuator blocks {}", hold.held.join(", "));
         stop(text).of(format!("actuator/{actuator}"))
     });
     open.into_iter().chain(held).collect()

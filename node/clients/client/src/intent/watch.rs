@@ -489,7 +489,7 @@ pub(crate) async fn withdraw(client: &Client, signer: &Signer, watch: &Watch<'_>
     let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
     let submitted = client.submit_stamped(signer, &request, WITHDRAWAL_TTL_MS, withdraw);
     let submitted = submitted.await;
-    let resume = format!("continue with redlatch land … --intent {intent}");
+    let resume = format!("continue with the same command, or with redlatch land … --intent {intent}");
     match submitted.map(|it| it.accepted()) {
         // The journal has dropped an intent that has expired or was declined.
         Ok(Ok(_) | Err(Refusal::UnknownIntent)) => Ok(()),

@@ -311,6 +311,6 @@ mod tests {
         }
         rules.grounds.clear();
         lower(&mut rules);
-        assert!(rules.step_after(&reset).is_some_and(|it| it.contains("each landing of agent.")));
+        assert!(rules.step_after(&reset).is_some_and(|it| it.contains("each landing of agent (land --ask)")));
     }
 }

@@ -21,7 +21,7 @@ use crate::escape;
 use crate::failure::Failure;
 use crate::govern::red::show::verdict_of;
 use crate::in_force::InForce;
-use crate::inspect::health::{ACTUATOR_BLOCKS, NODES_HAVE_STOP};
+use crate::inspect::health::NODES_HAVE_STOP;
 
 /// How long the nodes may take for what the status itself does not have.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -311,10 +311,9 @@ struct Grounds {
 impl Grounds {
     /// Whether the lines already say what this problem says.
     fn explain(&self, problem: &Problem) -> bool {
-        let is_stopped = |scope: &str| self.scopes.iter().any(|it| it == scope || it == "everything");
-        let held = problem.text.strip_prefix(ACTUATOR_BLOCKS);
+        let is_all_stopped = self.scopes.iter().any(|it| it == "everything");
         (!self.lines.is_empty() && problem.text == NODES_HAVE_STOP)
-            || held.is_some_and(|it| it.split(", ").all(is_stopped))
+            || (is_all_stopped && problem.party.starts_with("actuator/"))
     }
 }
 
@@ -471,8 +470,11 @@ mod tests {
 
     #[test]
     fn names_a_stop_once_and_asks_for_no_second_reset() {
-        let blocked =
-            Problem { effect: Effect::Stopped, ..Problem::unavailable(format!("{ACTUATOR_BLOCKS}subject:robin"), "") };
+        let blocked = Problem {
+            effect: Effect::Stopped,
+            party: "actuator/a".to_owned(),
+            ..Problem::unavailable("blocks subject:robin", "")
+        };
         let stopped = status(State::Stopped, vec![blocked]);
         let grounds = |scope: &str| Some(Grounds { lines: vec!["stopped".to_owned()], scopes: vec![scope.to_owned()] });
         let next = "to go on, persons must approve the proposal to end the stop: command";

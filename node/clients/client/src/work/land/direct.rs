@@ -91,5 +91,5 @@ fn announce(client: &Client, plan: &Plan<'_>, start: Start) {
 }
 
 fn resume_hint(intent: IntentDigest) -> String {
-    format!("continue with redlatch land … --intent {intent}")
+    format!("continue with the same command, or with redlatch land … --intent {intent}")
 }

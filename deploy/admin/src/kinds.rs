@@ -11,17 +11,17 @@ use redlatch_types::limits::RUN_PARTIES_MAX;
 use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 
 /// A kind of process: its configuration file, made by `init --dev`, and its executable.
-pub(super) struct ProcessKind {
-    pub(super) role: &'static str,
+pub(crate) struct ProcessKind {
+    pub(crate) role: &'static str,
     /// Folder that contains the configuration file, or one subfolder for each process.
-    pub(super) place: &'static str,
+    pub(crate) place: &'static str,
     /// Name of the configuration file.
-    pub(super) file: &'static str,
-    pub(super) binary: &'static str,
+    pub(crate) file: &'static str,
+    pub(crate) binary: &'static str,
 }
 
 /// All kinds, in the order in which they are started.
-pub(super) const PROCESS_KINDS: [ProcessKind; 5] = [
+pub(crate) const PROCESS_KINDS: [ProcessKind; 5] = [
     ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
     ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
     ProcessKind { role: "actuator", place: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
@@ -29,34 +29,34 @@ pub(super) const PROCESS_KINDS: [ProcessKind; 5] = [
     RUNNER,
 ];
 /// A runner, worker or reviewer.
-pub(super) const RUNNER: ProcessKind =
+pub(crate) const RUNNER: ProcessKind =
     ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
 
 /// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
-pub(super) const RELAY: ProcessKind =
+pub(crate) const RELAY: ProcessKind =
     ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
 
 /// An effector. It starts after its admission.
-pub(super) const EFFECTOR: ProcessKind =
+pub(crate) const EFFECTOR: ProcessKind =
     ProcessKind { role: "effector", place: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
 /// The brain's service. It starts after its admission.
-pub(super) const BRAIN: ProcessKind =
+pub(crate) const BRAIN: ProcessKind =
     ProcessKind { role: "brain", place: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
 
 /// The configuration of every gate.
-pub(super) const GATE_FILE: &str = "gate.toml";
-pub(super) const GATE: ProcessKind =
+pub(crate) const GATE_FILE: &str = "gate.toml";
+pub(crate) const GATE: ProcessKind =
     ProcessKind { role: "gate", place: "clients", file: GATE_FILE, binary: "redlatch" };
 
 /// The repository of a gate with hooks, if the organism's folder has it.
-pub(super) fn repository(file: &Path, folder: &Path) -> Option<PathBuf> {
+pub(crate) fn repository(file: &Path, folder: &Path) -> Option<PathBuf> {
     let config: serde_json::Value = config::load(&Sources::none().file(file)).ok()?;
     let path = folder.join(format!("repositories/{}.git", config["repository"].as_str()?));
     path.canonicalize().ok().filter(|_| !file.with_file_name(FORGE_FILE).exists())
 }
 
 /// The names of the services with this role, in their order.
-pub(super) fn names(role: &'static str) -> impl Iterator<Item = String> {
+pub(crate) fn names(role: &'static str) -> impl Iterator<Item = String> {
     let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
     [role.to_owned()].into_iter().chain(later)
 }
@@ -70,7 +70,7 @@ pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
 }
 
 /// The kind and the configuration file of the process with this name.
-pub(super) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), Failure> {
+pub(crate) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), Failure> {
     // A relay and an effector also have the file of a gate, so the gate comes last.
     for kind in PROCESS_KINDS.into_iter().chain([RELAY, EFFECTOR, BRAIN, GATE]) {
         if let Some(file) = configurations(folder, &kind)?.remove(name) {
@@ -80,12 +80,12 @@ pub(super) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), 
     Err(no_process(name))
 }
 
-pub(super) fn no_process(name: &str) -> Failure {
+pub(crate) fn no_process(name: &str) -> Failure {
     Failure::new(ExitCode::Error, format!("no process is named {name}"))
 }
 
 /// Names and configuration files of all processes of one kind.
-pub(super) fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
+pub(crate) fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
     let folder_of_kind = folder.join(kind.place);
     let only_file = folder_of_kind.join(kind.file);
     if only_file.is_file() {
