@@ -249,7 +249,9 @@ pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
         real.unwrap_or_else(|_| path.to_owned())
     };
     let current_folder = absolute(folder);
-    if absolute(configured_folder) == current_folder {
+    // A party that was admitted later has its own copy of the genesis.
+    let configured = absolute(configured_folder);
+    if configured == current_folder || absolute(file).parent() == Some(&configured) {
         return Ok(());
     }
     let old = configured_folder.display();
