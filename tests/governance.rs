@@ -414,7 +414,7 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     approved.assert_exit(REFUSED, &words_of_stop);
     // A padded cause cannot pass for a fact about the reset.
     let cause = format!("the drill is over{}risk: low", " ".repeat(63));
-    let next_step = ["grants of agent", "redlatch propose grant restore\n"];
+    let next_step = ["each landing of agent", "redlatch propose grant restore\n"];
     let proposed = organism.tool_as("operator", &[], &["propose", "reset", "--cause", &cause]);
     proposed.assert_exit(0, &next_step);
     let approved = organism.approve("approver", proposed.json()["intent"].as_str().expect("a digest"));

@@ -19,14 +19,8 @@ pub(crate) struct Item<'n, 'a> {
 }
 
 impl Item<'_, '_> {
-    /// Names the item for a person. Quotes keep a name such as `equal` from reading as a word of the sentence.
     pub(crate) fn title(&self) -> String {
-        let line = self.nodes[0].line;
-        match self.name {
-            Some(name) if name.starts_with(['\'', '"', '`']) => format!("{name} in line {line}"),
-            Some(name) => format!("`{name}` in line {line}"),
-            None => format!("the statement in line {line}"),
-        }
+        format!("{} of line {}", self.name.unwrap_or("the statement"), self.nodes[0].line)
     }
 }
 

@@ -143,7 +143,7 @@ fn judges_javascript() {
     judges("test/a.js", SCRIPT, &alone, &for_persons);
     let commented = SCRIPT.replace("  it(", "/*\n  it(").replace("// more", "*/");
     let found = weakened(&[("test/a.js", SCRIPT)], &[("test/a.js", &commented)]);
-    assert_eq!(found.as_deref(), Some("test/a.js removes or changes 'adds' in line 5"));
+    assert_eq!(found.as_deref(), Some("test/a.js removes or changes 'adds' of line 5"));
     let snapshot = "exports[`a 1`] = `x`;\n";
     judges("a.test.js.snap", snapshot, &["$ => exports[`b 1`] = `y`;"], &["$ => exports[`a 1`] = `y`;", "`x` => ` x`"]);
 }

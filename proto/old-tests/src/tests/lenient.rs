@@ -106,9 +106,9 @@ fn lists_every_finding_with_the_removals_first() {
     let new = [("test_a.py", "def test_a(): f(2)\n"), ("test_z.py", "def test_y(): pass\n")];
     let expected = [
         "test_m.py is removed",
-        "test_z.py removes `test_z` in line 2",
-        "test_a.py changes `test_a` in line 1",
-        "test_z.py changes `test_y` in line 1",
+        "test_z.py removes test_z of line 2",
+        "test_a.py changes test_a of line 1",
+        "test_z.py changes test_y of line 1",
     ];
     assert_eq!(compared(&old, &new, |it| it.lenient(), |it| it.weakenings()), expected);
 }
@@ -186,7 +186,7 @@ fn a_changed_class_does_not_hide_its_changed_tests() {
     let text = "class T:\n    def test_a(self): f()\n";
     assert_eq!(
         weakenings("test_a.py", text, "T:\n    def test_a(self): f() => T(B):\n    def test_a(self): pass"),
-        ["test_a.py changes `T` in line 1", "test_a.py changes `test_a` in line 2"]
+        ["test_a.py changes T of line 1", "test_a.py changes test_a of line 2"]
     );
 }
 

@@ -16,15 +16,15 @@ fn compares_only_the_tests_of_a_source_file() {
     {
         assert_eq!(weakenings("src/lib.rs", SOURCE, edit), [""; 0], "{edit}");
     }
-    assert_eq!(weakenings("src/lib.rs", SOURCE, ", 3) => , add())"), ["src/lib.rs changes `adds` in line 8"]);
-    assert_eq!(weakenings("src/lib.rs", SOURCE, "cfg(test) => cfg(any())"), ["src/lib.rs removes `checks` in line 4"]);
+    assert_eq!(weakenings("src/lib.rs", SOURCE, ", 3) => , add())"), ["src/lib.rs changes adds of line 8"]);
+    assert_eq!(weakenings("src/lib.rs", SOURCE, "cfg(test) => cfg(any())"), ["src/lib.rs removes checks of line 4"]);
     let declared = "#[cfg(test)]\nmod checks;\nfn a() {}\n";
     assert_eq!(
         weakenings("src/lib.rs", declared, "#[cfg(test)]\nmod checks; => "),
-        ["src/lib.rs removes `checks` in line 1"]
+        ["src/lib.rs removes checks of line 1"]
     );
     assert_eq!(weakened(&[("src/lib.rs", SOURCE)], &[]), None, "an older check reads no source file");
-    assert_eq!(with_sources(&[("a.rs", SOURCE)], &[], |it| it.weakenings()), ["a.rs removes `checks` in line 4"]);
+    assert_eq!(with_sources(&[("a.rs", SOURCE)], &[], |it| it.weakenings()), ["a.rs removes checks of line 4"]);
     assert_eq!(with_sources(&[("a.rs", SOURCE)], &[("b/mod.rs", SOURCE)], |it| it.weakenings()), [""; 0]);
 }
 

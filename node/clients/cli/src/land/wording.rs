@@ -28,11 +28,25 @@ pub(super) fn check_line(name: &Name, state: &str) -> String {
         None if head == "waiting for a runner" => "is waiting to start".to_owned(),
         None if head == "persons decide" => {
             let reason = rest.replacen("fails the base's tests", "fails the tests that are now on the branch", 1);
-            format!("needs a person's approval: {reason}")
+            format!("needs a person's approval: {}", quote_item(&reason))
         }
         None => state.to_owned(),
     };
     format!("check \"{name}\" {words}")
+}
+
+/// Quotes the name in `FILE changes NAME of line 8`, so that a name such as `equal` does not read as part of the sentence.
+/// The finding itself must keep its words: an approval survives a repeated check only if the findings are the same.
+fn quote_item(finding: &str) -> String {
+    let Some((change, line)) = finding.rsplit_once(" of line ") else {
+        return finding.to_owned();
+    };
+    match change.rsplit_once(' ') {
+        Some((start, name)) if name != "statement" && !name.ends_with(['\'', '"', '`']) => {
+            format!("{start} `{name}` in line {line}")
+        }
+        _ => format!("{change} in line {line}"),
+    }
 }
 
 /// The duration and the findings in `RUNNER after 1 s: FINDING; FINDING`.
@@ -98,6 +112,10 @@ mod tests {
             (
                 "passed on r1 after 1 s: the setup ran again, because a.md has changed",
                 "passed in 1 s: the setup ran again, because it may read a.md or list its folder",
+            ),
+            (
+                "persons decide: a.py changes equal of line 13",
+                "needs a person's approval: a.py changes `equal` in line 13",
             ),
             ("running the setup on r1: npm ci", "is running its setup: npm ci"),
             (

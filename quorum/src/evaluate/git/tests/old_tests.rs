@@ -51,7 +51,7 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
     let declared =
         judge(changed, false, |it| it.as_mut().expect("signed").change_optional = Some(TestFinding::lossy("a")));
     assert_eq!(declared.await, "");
-    assert!(judge(changed, false, |_| {}).await.ends_with("test_a.py changes `test_a` in line 1"));
+    assert!(judge(changed, false, |_| {}).await.ends_with("test_a.py changes test_a of line 1"));
     assert!(judge(grown, false, |it| *it = None).await.contains("other changed test paths"));
     let unrun = judge(changed, true, |it| it.as_mut().expect("signed").log_digest_optional = None);
     assert!(unrun.await.ends_with("the base's tests have not run"));

@@ -131,7 +131,7 @@ impl ProvenJob {
 fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
     let is_named = |loss: &Loss| match loss {
         Loss::Missing(test) => {
-            named.iter().take(NAMED_MAX).any(|it| it.contains(&format!(" removes `{}` in line ", test.name)))
+            named.iter().take(NAMED_MAX).any(|it| it.contains(&format!(" removes {} of ", test.name)))
         }
         Loss::Skipped(_) | Loss::Fewer(_) => false,
     };
