@@ -116,10 +116,15 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     done.map_err(|failure| summary::shorten_ids(wording::refusal(correct_hint(failure)), &commands))
 }
 
-/// Replaces the advice to continue with an event id. Without one, the same command makes the same commit and finds its intent.
+/// Replaces the advice to continue with an id. Without one, the same command makes the same commit and finds its intent.
 fn repeat_without_id(failure: Failure) -> Failure {
-    let is_open = matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate);
-    if is_open && failure.event_id.is_some() { failure.hint("run the same command again to continue") } else { failure }
+    let may_be_open = match failure.code {
+        ExitCode::Indeterminate => true,
+        // Before a request was sent, the hint says how to reach the nodes.
+        ExitCode::Unavailable => failure.event_id.is_some(),
+        _ => false,
+    };
+    if may_be_open { failure.hint("run the same command again to continue") } else { failure }
 }
 
 impl Land {
