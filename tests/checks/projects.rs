@@ -39,11 +39,7 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     let folder = StateFolder::new("setup");
     let clone = project(&folder);
     let options = ["--repo", ".", "--check", "sh check.sh", "--setup", SETUP];
-    let first = dev(
-        &clone,
-        &options,
-        &["setup, with the network", "the setup runs first", "and fails if the source files are broken"],
-    );
+    let first = dev(&clone, &options, &["setup, with the network", "the setup runs first", "sees only its exit code"]);
     let land = |file: &str, text: &str, setup: &str| {
         clone.commit(file, text);
         clone.run("land").assert_exit(0, &[setup]);
@@ -83,9 +79,12 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     let clone = project(&folder);
     let warns = |text: &str| {
         let status = clone.run("status");
-        assert!(status.code == Some(0) && status.out.contains(&format!("\nWARNING: check test {text}")), "{status:#?}");
+        assert!(
+            status.code == Some(0) && status.out.contains(&format!("\nWARNING: the check \"test\" {text}")),
+            "{status:#?}"
+        );
     };
-    let missing = ["WARNING: check test fails on main", "Likely cause: a program is missing"];
+    let missing = ["WARNING: the check \"test\" fails on main", "Likely cause: a program is missing"];
     let running = dev(&clone, &["--repo", ".", "--check", "no-such-program", "--setup", ""], &missing);
     warns("fails on main");
     clone.commit("notes", "1");
@@ -126,11 +125,11 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         "--person-key",
         "../phone.key",
     ];
-    let running = dev(&clone, &options, &["check, without the network", "and fails if the source files are broken"]);
+    let running = dev(&clone, &options, &["check, without the network", "sees only its exit code"]);
     assert_eq!(running.0.output().matches("adding the p").count(), 1, "only the phone is new");
     let rules = clone.json("anna", "governance");
     assert_eq!(rules["human_keys"].as_array().expect("a list").iter().filter(|it| it["person"] == "anna").count(), 2);
-    warns("passes on main");
+    warns("works, but");
     assert!(clone.run("status").out.contains("no test has reported a result that redlatch can read"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";
     std::fs::write(folder.path().join("brief.toml"), brief).expect("writable");

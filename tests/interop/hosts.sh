@@ -98,7 +98,7 @@ setup="npm ci && sed -n 's/^ca=//p' .npmrc | xargs printf %b >~/tls.pem && PIP_C
 setup+=" --disable-pip-version-check --cert ~/tls.pem --index-url https://$registry/simple --target .venv answer"
 
 redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --setup "$setup" --setup-host "$registry" >../first.log 2>&1 &
-await first 'check test '
+await first 'the check "test" '
 has first "setup, with access only to $registry"
 await first "the setup may not reach the address of $registry"
 has first 'Likely cause: a listed host has a private address'
@@ -110,8 +110,8 @@ echo "hosts: the proxy refuses a registry on loopback by default ($SECONDS s)"
 sed -i 's/^cache = false/cache = true\nprivate_addresses = ["127.0.0.1"]/' ../organism/clients/runner/runner.toml
 redlatch dev ../organism --ready-within 600 --host "$registry" --host "$mirror" >../dev.log 2>&1 &
 await dev 'ready; '
-await dev 'check test '
-has dev 'check test passes on main'
+await dev 'the check "test" '
+has dev 'the check "test" passes on main'
 commit "$get/$registry/hold https://$mirror/hold?no"
 run land
 git -C ../organism/repositories/demo.git cat-file --batch-all-objects --batch >../objects

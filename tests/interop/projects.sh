@@ -27,13 +27,13 @@ commit() { git add -A && git commit --quiet -m change; }
 try() {
     commit
     redlatch dev "$PWD.organism" --ready-within 600 --repo . >"$PWD.dev.log" 2>&1 &
-    until grep -qs '^ready' "$PWD.dev.log" && grep -qE '^(WARNING: )?check test (passes|fails|does)|^WARNING: cannot' "$PWD.dev.log"; do
+    until grep -qs '^ready' "$PWD.dev.log" && grep -qE '^(WARNING: )?the check "test" (passes|fails|does)|^WARNING: cannot' "$PWD.dev.log"; do
         kill -0 $!
         sleep 0.2
     done
     grep -qE "^(setup, with|every commit must pass this check, without) the network: .*$1" "$PWD.dev.log"
     grep -q '1 test passed; a commit that removes or skips one' "$PWD.dev.log"
-    grep -q '^check test passes on main .* and fails if the source files are broken' "$PWD.dev.log"
+    grep -q '^the check "test" passes on main .* and fails if the source files are broken' "$PWD.dev.log"
     if [ -n "${2:-}" ]; then
         echo text >README && commit
         redlatch --dir "$PWD.organism" land >"$PWD.log" 2>&1

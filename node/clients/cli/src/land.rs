@@ -27,7 +27,7 @@ pub(crate) struct Land {
     /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
     #[arg(long, value_name = "URL_OR_PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     repo: Option<String>,
-    /// The repository's name in grants. Not needed if --repo tells it, or if the subject may use only one.
+    /// The repository's name in the organism. Not needed if --repo tells it, or if the subject may use only one.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     /// The branch: main, or refs/heads/main. Default: the one that the current branch follows, or else the default branch.
@@ -64,17 +64,17 @@ pub(crate) struct Land {
     /// Number of the mission's current step. Leave it out in a branch of the mission.
     #[arg(long, value_name = "NUMBER", requires = "mission")]
     step: Option<u64>,
-    /// Continue with this frozen intent instead of freezing a new one. The first digits are enough.
+    /// Continue with this intent of an earlier attempt. The first digits are enough.
     #[arg(long, value_name = "DIGEST")]
     intent: Option<ShortId>,
-    /// How long to wait for COMMIT, and then for the git gate, in seconds. Default: 120, or as long as the intent lives
+    /// How long to wait for the decision, and then for the move of the branch, in seconds. Default: 120, or as long as the intent lives
     /// (one hour) if persons decide.
     #[arg(long, value_name = "SECONDS")]
     wait: Option<u64>,
-    /// Event id of an earlier attempt: continue with the intent that it froze.
+    /// Event id of an earlier attempt: continue with its intent.
     #[arg(long, value_name = "HEX", conflicts_with = "intent")]
     event_id: Option<EventId>,
-    /// Let persons decide if no grant reaches the landing.
+    /// Let persons decide if you may not land this alone.
     #[arg(long)]
     ask: bool,
     /// If the branch has moved on, rebase the commit on it, and land the result. Your files and branches stay as they are.

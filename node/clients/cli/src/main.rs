@@ -177,7 +177,7 @@ enum Command {
         #[command(subcommand)]
         command: effect::EffectCommand,
     },
-    /// Land a commit on a branch that a git gate protects.
+    /// Ask to put a commit on a protected branch, and wait until it is there.
     Land(land::Land),
     /// Show the landing queue, take a request out, or ask for changes.
     Queue(queue::QueueArguments),

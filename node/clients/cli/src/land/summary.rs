@@ -118,12 +118,18 @@ impl Summary {
         let branch = escape::value(landed.r#ref.strip_prefix("refs/heads/").unwrap_or(&landed.r#ref));
         let origin = if *is_origin { ", which is origin" } else { "" };
         let has_proof = push_command.as_ref().is_some_and(|it| it.starts_with("redlatch receipt fetch "));
-        let proof = if has_proof { ", with the proof of its approval" } else { "" };
+        let proof = if has_proof {
+            format!(", with the proof of its approval (entry {} of redlatch's log)", landed.position)
+        } else {
+            String::new()
+        };
         let lines = [
             self.take_checks(),
             Some(format!("{decision}; details: redlatch intent show {}", short_id(&landed.intent))),
             Some(format!("landed {} on {branch} in {}{origin}", short_id(&landed.new), escape::value(address))),
-            push_command.as_ref().map(|it| format!("to push it to origin{proof}: {}", escape::value(it))),
+            push_command.as_ref().map(|it| {
+                format!("origin has not changed; its owner can push the commit there{proof}: {}", escape::value(it))
+            }),
             pull_command.as_ref().map(|it| format!("your branch lacks this commit; to get it: {}", escape::value(it))),
         ];
         lines.into_iter().flatten().map(|it| it + "\n").collect()

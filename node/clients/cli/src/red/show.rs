@@ -23,7 +23,7 @@ fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> S
 
 fn outbox_text(outbox: &Outbox) -> String {
     let head = format!(
-        "outbox of the sentinel: REDs signed: {}, with {} open; {}\n",
+        "outbox of the sentinel: REDs signed: {}, with {} still being carried out; {}\n",
         outbox.head,
         outbox.open.len(),
         outbox.health
@@ -73,9 +73,12 @@ fn latches_text(latches: &[Latch]) -> String {
             ]
         })
         .collect();
-    let headings = ["LATCH", "RED", "LATCHED AT", "COMPLETE AT", "CLOSED AT", "STOPPED", "ORDERED BY", "REASON"];
+    let headings = ["LATCH", "RED", "LATCHED AT", "COMPLETE AT", "CONFIRMED AT", "STOPPED", "ORDERED BY", "REASON"];
     let table = output::table(&headings, &rows);
-    format!("latches in the journal, by position:\n{table}{}", rollbacks_text(latches))
+    format!(
+        "all stops so far, also those that have ended (AT is a position in the journal):\n{table}{}",
+        rollbacks_text(latches)
+    )
 }
 
 /// The table of ordered rollbacks and their outcomes.

@@ -72,7 +72,7 @@ pub async fn run(
     let last_line = if workspace.has_overlay { format!("\n{USED_OVERLAY}") } else { String::new() };
     let result = |verdict, text: String| Trial {
         check: check.digest().to_string(),
-        text: format!("check {} {text}{last_line}", check.name),
+        text: format!("the check \"{}\" {text}{last_line}", check.name),
         verdict,
     };
     let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
@@ -100,9 +100,9 @@ pub async fn run(
         Some(_) if has_no_tests => (
             TrialVerdict::NoTests,
             format!(
-                "passes on {head}, and fails if the source files are broken. But no test has reported a result that redlatch \
-                 can read, so a skipped test goes unnoticed. You can still land. To repair it, let the command print each \
-                 test's name, or write JUnit XML or TAP files into the folder that redlatch sets in ${REPORTS_VARIABLE}."
+                "works, but redlatch sees only its exit code: no test has reported a result that redlatch can read. You can \
+                 still land. To repair it, print the format TAP (`1..COUNT`, then `ok 1 - NAME` for each test), or write JUnit \
+                 XML into the folder ${REPORTS_VARIABLE}."
             ),
         ),
         Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
@@ -124,7 +124,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
             report.summary()
         ),
         TestProtection::Report => {
-            "so a commit also needs a person's approval if it changes any script that the test command starts"
+            "while no test reports, a person must also approve each change of a shell script or executable that the check runs"
                 .to_owned()
         }
         _ => protection.meaning().to_owned(),
