@@ -56,23 +56,36 @@ jq --null-input --raw-output --arg it "$out/channels" '"environment.CHANNELS = \
 install -m 755 deploy/release/scripted-reviewer.sh "$work"
 
 # The sandbox shows what PATH names.
-path=/usr/bin:/bin:$CARGO_TARGET_DIR/interop/agents/bin
+clones="$CARGO_TARGET_DIR/interop/pinned-clones"
+path=/usr/bin:/bin:$CARGO_TARGET_DIR/interop/agents/bin:$clones
 if cargo="$(rustup which cargo 2>/dev/null || command -v cargo)"; then
     path="${cargo%/*}:$path"
     cargo fetch --quiet --locked
 fi
 cp deploy/release/brief.toml "$out"
-# needs GATE PROGRAM...: if the sandbox would lack a program, the gate loses its command, and so shows as not run.
+# lacks GATE THING: the gate loses its command, and so shows as not run.
+lacks() {
+    echo "== $1 does NOT run, because $2 is missing: see docs/internals/releasing.md"
+    sed -i "/^name = \"$1\"$/,/^$/ { /^command/d; /^about/s/\"$/; $2 is missing\"/ }" "$out/brief.toml"
+}
+# needs GATE PROGRAM...: the sandbox must have these programs.
 needs() {
     local program
     for program in "${@:2}"; do
-        if ! PATH="$path" command -v "$program" >/dev/null; then
-            echo "== $1 does NOT run, because $program is missing: see docs/internals/releasing.md"
-            sed -i "/^name = \"$1\"$/,/^$/ { /^command/d; /^about/s/\"$/; $program is missing\"/ }" "$out/brief.toml"
-        fi
+        PATH="$path" command -v "$program" >/dev/null || lacks "$1" "$program"
     done
 }
+# fetch_clone URL COMMIT: a fetch of a commit that the clone has needs no network.
+fetch_clone() {
+    local clone="$clones/${1##*/}"
+    git init --quiet --bare "$clone"
+    GIT_TERMINAL_PROMPT=0 git -C "$clone" fetch --quiet --no-tags "$1" "$2:refs/heads/pinned"
+}
+while read -r url commit; do
+    fetch_clone "$url" "$commit" </dev/null || lacks g6-brain "the clone of ${url##*/}"
+done < <(grep -v '^#' deploy/release/clones.txt)
 needs g0-static cargo-fmt cargo-clippy
+needs g0-tests cargo c++
 needs g7 chromium node openssl schemathesis
 needs g8-agents node openssl schemathesis
 

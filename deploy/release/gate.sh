@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The gates of brief.toml. Each one but `static` puts the packages of $REDLATCH_ARTIFACTS into a temporary folder, and
-# runs only their programs, on a development organism of its own.
+# The gates of brief.toml. `static` and `tests` build the commit. The others put the packages of $REDLATCH_ARTIFACTS into
+# a temporary folder, and run only their programs, on a development organism of their own.
 #
-#   deploy/release/gate.sh baseline | static | truth | demo [OPTION] | chaos | interop TEST | units | rehearsal
+#   deploy/release/gate.sh baseline | static | tests | truth | demo [OPTION] | chaos | brain | interop TEST | units | rehearsal
 set -Eeuo pipefail
 candidate="${REDLATCH_ARTIFACTS:?name the folder with the files of the candidate}"
 toolchains="$PATH"
@@ -38,13 +38,40 @@ gate_baseline() {
     redlatch snapshot verify backup
 }
 
-# Clippy links nothing, so RocksDB need not be compiled.
-gate_static() {
+unpack_previous() {
+    mkdir previous
+    tar --extract --directory previous --file "$candidate/previous.tar"
+    unpack previous
+}
+
+with_cargo() {
     # Only their owner can read some files of unpacked crates, and the sandbox may be another user. So cargo unpacks again.
     mkdir -p cargo/registry
     ln -s "${CARGO_HOME:?name the folder in which cargo has fetched the crates}"/registry/{cache,index} cargo/registry
-    PATH="$toolchains" CARGO_HOME="$work/cargo" CARGO_NET_OFFLINE=true ROCKSDB_LIB_DIR="$work" \
-        "$source/deploy/lint/check.sh" fmt clippy clippy-sim
+    PATH="$toolchains" CARGO_HOME="$work/cargo" CARGO_NET_OFFLINE=true "$@"
+}
+
+# Clippy links nothing, so RocksDB need not be compiled.
+gate_static() { ROCKSDB_LIB_DIR="$work" with_cargo "$source/deploy/lint/check.sh" fmt clippy clippy-sim; }
+
+gate_tests() { with_cargo "$source/deploy/test.sh"; }
+
+# The runner's PATH must name the folder with the clones of clones.txt, because the sandbox shows only such folders.
+gate_brain() {
+    local folder url commit clones=()
+    folder="$(tr : '\n' <<<"$toolchains" | grep '/pinned-clones$')"
+    while read -r url commit; do
+        # Git refuses a clone of another user, and the sandbox may be one.
+        cp -r "$folder/${url##*/}" .
+        clones+=("${url##*/}@$commit")
+    done < <(grep -v '^#' "$source/deploy/release/clones.txt")
+    unpack_previous
+    redlatch -o json brain bench "${clones[@]}" >previous.json
+    unpack "$candidate"
+    redlatch -o json brain bench "${clones[@]}" --against previous.json >brain.json
+    jq -r '.gates[] | "\(.measure): \(.measured); target: \(.target); met: \(.met)"' brain.json
+    jq '[.gates[] | select(.target == "no significant loss")]' brain.json >losses.json
+    holds 'length > 0 and all(.met)' losses.json
 }
 
 # Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/testing/interop.sh installs.
@@ -130,9 +157,7 @@ roll_to() {
 }
 
 gate_rehearsal() {
-    mkdir previous
-    tar --extract --directory previous --file "$candidate/previous.tar"
-    unpack previous
+    unpack_previous
     found
     land "before the upgrade"
     roll_to "$candidate"
