@@ -85,6 +85,8 @@ pub(super) struct Landing {
     pub(super) commit: String,
     pub(super) files: Files,
     pub(super) intent: String,
+    /// The files of the requested head.
+    pub(super) requested_files: Files,
     /// The requested commits that the previous head lacked.
     pub(super) commits: Vec<Commit>,
 }
@@ -243,7 +245,10 @@ impl Judge {
         let request = self.open.remove(id).ok_or_else(|| format!("no agent has made request {id}"))?;
         self.note_conflicts();
         let commits = self.unlanded(&landing.commits);
-        let (expected, _) = apply(&self.files, &commits);
+        let (mut expected, _) = apply(&self.files, &commits);
+        // An agent's own merge can restore a file that one of its commits has deleted. What both heads have stays.
+        let common = self.files.iter().filter(|(path, blob)| landing.requested_files.get(*path) == Some(blob));
+        expected.extend(common.map(|(path, blob)| (path.clone(), blob.clone())));
         let is_merged = merge_with_amendment(&self.files, &commits).is_some_and(|it| it == landing.files);
         let is_wrong = |path: &&String| !is_merged && expected.get(*path) != landing.files.get(*path);
         if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
@@ -382,12 +387,22 @@ mod tests {
     }
 
     fn land(judge: &mut Judge, id: &str, commits: &[Commit], paths: &[&str]) -> Result<(), String> {
-        let files = paths.iter().map(|it| ((*it).to_owned(), "blob".to_owned())).collect();
-        judge.landed(
-            id,
-            Landing { commit: format!("built {id}"), files, intent: id.to_owned(), commits: commits.to_vec() },
-        )?;
+        judge.landed(id, landing(id, commits, files_at(paths)))?;
         judge.faults.pop().map_or(Ok(()), Err)
+    }
+
+    fn files_at(paths: &[&str]) -> Files {
+        paths.iter().map(|it| ((*it).to_owned(), "blob".to_owned())).collect()
+    }
+
+    fn landing(id: &str, commits: &[Commit], files: Files) -> Landing {
+        Landing {
+            commit: format!("built {id}"),
+            files,
+            intent: id.to_owned(),
+            requested_files: apply(&Files::new(), commits).0,
+            commits: commits.to_vec(),
+        }
     }
 
     /// Ends a request as a conflict, and returns whether that is a fault.
@@ -414,6 +429,19 @@ mod tests {
     }
 
     #[test]
+    fn expects_a_deleted_file_that_the_agents_own_merge_has_restored() {
+        let commits = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
+        let restored = files_at(&["1.txt"]);
+        for (landed, is_right) in [(restored.clone(), true), (Files::new(), false)] {
+            let mut judge = Judge::new(String::new(), restored.clone());
+            let id = ask(&mut judge, &commits);
+            let landing = Landing { requested_files: restored.clone(), ..landing(&id, &commits, landed) };
+            judge.landed(&id, landing).expect("an open request");
+            assert_eq!(judge.faults.is_empty(), is_right);
+        }
+    }
+
+    #[test]
     fn accepts_the_merge_of_a_rename_with_an_amendment() {
         let mut rename = commit("b", "1.txt", false);
         rename.edits.extend(commit("b", "1.2.txt", true).edits);
@@ -427,13 +455,7 @@ mod tests {
             for landed in [&both, &moved, &amended] {
                 let mut judge = Judge::new(String::new(), amended.clone());
                 let id = ask(&mut judge, commits);
-                let landing = Landing {
-                    commit: id.clone(),
-                    files: landed.clone(),
-                    intent: id.clone(),
-                    commits: commits.to_vec(),
-                };
-                judge.landed(&id, landing).expect("an open request");
+                judge.landed(&id, landing(&id, commits, landed.clone())).expect("an open request");
                 assert_eq!(judge.faults.is_empty(), landed == merged, "{landed:?}");
             }
         }

@@ -127,8 +127,10 @@ impl Week {
         landed.sort_by_key(|entry| history.iter().position(|it| entry["commit"] == it.id));
         for entry in landed {
             let commit = text(&entry["commit"]);
+            let requested = text(&entry["head"]);
             let landing = Landing {
-                commits: self.office.commits(self.judge.head(), &text(&entry["head"])).await?,
+                commits: self.office.commits(self.judge.head(), &requested).await?,
+                requested_files: self.office.files(&requested).await?,
                 files: self.office.files(&commit).await?,
                 intent: text(&entry["intent"]),
                 commit,
