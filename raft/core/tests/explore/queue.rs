@@ -348,3 +348,96 @@ fn every_order_of_a_stack_keeps_a_removal() {
         assert_eq!(broken.downcast_ref(), Some(&rule), "{}", bug.name());
     }
 }
+
+/// What happens to a request that needs persons. Each change of the organism happens once, and before the claim.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ReviewAct {
+    Carry,
+    /// A harmless change.
+    EnrolAgent,
+    /// A harmful change.
+    RevokeGrant,
+}
+
+/// What the leaves have said about a review and the changes of the organism.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct ReviewPast {
+    has_enrolment: bool,
+    has_revocation: bool,
+    /// Whether persons have approved the request since the last harmful change.
+    is_approved: bool,
+    is_claimed: bool,
+}
+
+impl ReviewPast {
+    fn acts(&self) -> Vec<ReviewAct> {
+        let possible = [
+            (ReviewAct::Carry, true),
+            (ReviewAct::EnrolAgent, !self.has_enrolment && !self.is_claimed),
+            (ReviewAct::RevokeGrant, !self.has_revocation && !self.is_claimed),
+        ];
+        possible.into_iter().filter(|it| it.1).map(|it| it.0).collect()
+    }
+
+    fn take(&mut self, before: &Authority, event: &Event) {
+        match event {
+            Event::SubjectChanged(_) => self.has_enrolment = true,
+            Event::GrantRevoked(_) => {
+                self.has_revocation = true;
+                self.is_approved = false;
+            }
+            Event::ApprovalRecorded(intent, ..) if before.intents[intent].intent.request_optional.is_some() => {
+                assert!(!self.is_approved, "a harmless change voids an approval");
+                self.is_approved = true;
+            }
+            Event::Authorized(it) => {
+                let is_landing = before.intents[&it.decision.binding.intent_digest].intent.request_optional.is_some();
+                assert!(!is_landing || self.is_approved, "an approval outlives a harmful change");
+            }
+            Event::EffectClaimed(..) => {
+                assert!(self.is_approved, "a landing is claimed after a harmful change");
+                self.is_claimed = true;
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Tries every order of the steps of one request at level 11, a harmless change and a harmful change.
+fn explore_review() -> usize {
+    let mut world = World::with_team();
+    let request = world.ask(UNGRANTED, 2);
+    let mut shapes = HashSet::new();
+    let mut waiting = VecDeque::from([(world.state.authority.clone(), ReviewPast::default(), Vec::new())]);
+    while let Some((state, past, path)) = waiting.pop_front() {
+        for act in past.acts() {
+            let (path, mut later) = ([&path[..], &[act]].concat(), past.clone());
+            let _print = PrintIfBroken(&path);
+            let step = |it: &mut World| match act {
+                ReviewAct::Carry => assert!(it.carry(request).is_ok(), "the queue is stuck"),
+                ReviewAct::EnrolAgent => _ = it.make_change(enrol(new_subject("new", NEW_KEY))),
+                ReviewAct::RevokeGrant => {
+                    let change = revoke(it, "worker");
+                    it.make_change(change);
+                }
+            };
+            let next = checked_step(&mut world, &state, step, |before, event| later.take(before, event));
+            if next.queue.is_empty() {
+                assert!(world.main_head() == BASE + 2, "a change is lost");
+            } else if shapes.insert((shape(&world, &Past::default()), later.clone())) {
+                waiting.push_back((next, later, path.clone()));
+            }
+        }
+    }
+    shapes.len()
+}
+
+#[test]
+fn every_order_of_changes_keeps_an_approval_until_a_harmful_change() {
+    let states = explore_review();
+    println!("explored: a review, a harmless change and a harmful change\n  {states} unique states");
+    assert!((30..=200).contains(&states), "{states} states");
+    let _planted = Bug::AnyChangeIsHarmless.plant();
+    let broken = catch_unwind(explore_review).expect_err("the exploration must find the planted bug");
+    assert_eq!(broken.downcast_ref(), Some(&"an approval outlives a harmful change"));
+}

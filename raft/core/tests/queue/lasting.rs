@@ -20,20 +20,87 @@ fn asks_again(world: &mut World, request: Digest) -> bool {
     phases.contains("persons")
 }
 
+fn enrolment(actor_kind: ActorKind) -> ActionPayload {
+    enrol(ClientIdentityV1 { actor_kind, ..new_subject("new", NEW_KEY) })
+}
+
+fn renewal(world: &World) -> ActionPayload {
+    ActionPayload::GrantChange(Box::new(GrantPayload::Renew(RenewalPayload {
+        grant_id: world.grant("agent"),
+        subject_id: id("agent"),
+        budget: 100,
+        daily_budget_optional: None,
+        expires_at: world.now() + DAY_MS,
+        dataset_digest: digest("dataset"),
+        rollback_digest: digest("rollback"),
+    })))
+}
+
 #[test]
 pub(crate) fn an_approval_survives_only_harmless_changes() {
-    let new = |actor_kind| enrol(ClientIdentityV1 { actor_kind, ..new_subject("new", NEW_KEY) });
     for phase in ["freeze", "authorize", "commit", "claim"] {
-        for (is_agent, is_followed) in [(true, false), (false, false), (true, true)] {
+        for (change, is_followed, is_voided) in [
+            ("agent", false, false),
+            ("runner", false, true),
+            ("agent", true, true),
+            ("promotion", false, false),
+            ("renewal", false, false),
+        ] {
             let (mut world, request) = approved_in(phase);
             let late = world.entry(request).intent.and_then(|it| world.after_decision(it));
-            world.make_change(new(if is_agent { ActorKind::Agent } else { ActorKind::Runner }));
+            let payload = match change {
+                "agent" => enrolment(ActorKind::Agent),
+                "runner" => enrolment(ActorKind::Runner),
+                "promotion" => world.promotion(|_| {}),
+                _ => renewal(&world),
+            };
+            world.make_change(payload);
             if is_followed {
                 world.make_change(revoke(&world, "worker"));
             }
             assert!(late.is_none_or(|it| world.apply(it.1).reply.is_err()), "no permission survives an epoch");
-            assert_eq!(asks_again(&mut world, request), !is_agent || is_followed, "{phase}");
+            assert_eq!(asks_again(&mut world, request), is_voided, "{change} in {phase}");
         }
+    }
+}
+
+#[test]
+fn an_act_of_the_root_voids_a_review() {
+    for phase in ["freeze", "authorize", "commit"] {
+        let (mut world, request) = approved_in(phase);
+        let review = world.entry(request).review.clone().unwrap().intent_digest;
+        let late = world.entry(request).intent.and_then(|it| world.after_decision(it));
+        world.ok(sealed_root_act(&world, &next_root_act(&world), ROOT));
+        assert_eq!(world.phase(request), "stopped", "{phase}");
+        assert!(!world.state.authority.intents.contains_key(&review), "{phase}");
+        assert_eq!(world.state.authority.approvals_of(review).count(), 0, "{phase}");
+        let ground = world.state.authority.issued.ground.0;
+        world.ok(world.pulse(world.now()));
+        world.make_change(reset(&[ground]));
+        assert!(late.is_none_or(|it| world.apply(it.1).reply.is_err()), "a reset restores no permission");
+        let again = world.ask(UNGRANTED, 2);
+        world.carry_to(again, "persons");
+        assert_replays(&world);
+    }
+}
+
+/// No case begins a new epoch. A new epoch would void the review before its use.
+#[test]
+fn a_review_decides_nothing_if_its_approver_is_stopped_or_the_key_is_revoked() {
+    for (is_stopped, is_revoked) in [(false, false), (true, false), (false, true)] {
+        let (mut world, request) = approved_in("authorize");
+        let (intent, now) = (world.intent_of(request), world.now());
+        if is_stopped {
+            world.latch(Outbox::new().red(&world, &id("subject:alice")));
+        }
+        if is_revoked {
+            let enrolled = world.governance_mut().human_keys.get_mut(&human_key("alice", OWNER).id()).unwrap();
+            enrolled.key.revoked_at_optional = Some(now);
+        }
+        assert_eq!(world.state.authority.approvals_of(intent).count(), 1);
+        let decision = world.confirmed(intent, intent, &CONFIRMERS);
+        let expected = (is_stopped || is_revoked).then_some(Refusal::InsufficientQuorum);
+        assert_eq!(world.apply(decision).reply.err(), expected, "stopped: {is_stopped}, revoked: {is_revoked}");
     }
 }
 

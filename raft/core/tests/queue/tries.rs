@@ -167,7 +167,7 @@ fn an_approved_change_goes_before_a_request_that_still_needs_persons() {
 }
 
 #[test]
-fn the_gate_keeps_the_commit_of_a_removed_request() {
+fn the_state_lists_the_commit_of_a_removed_request() {
     let mut world = World::with_team();
     let request = world.ask("agent", 2);
     world.end_request("alice", request, RequestEnd::Removed).unwrap();

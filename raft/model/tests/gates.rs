@@ -1,0 +1,44 @@
+//! Checks which commits the view of the state lets a git gate delete.
+
+use redlatch_model::gates;
+use redlatch_proto::v1;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Accepted;
+use redlatch_types::limits::{DAY_MS, QUEUE_LEVEL, TEAM_LEVEL};
+use redlatch_types::records::*;
+use redlatch_types::{Bytes, Canonical, Envelope};
+use world::{AGENT, MAIN, OWNER, World, id, key};
+
+#[path = "../../../tests/kit/src/journal/mod.rs"]
+mod world;
+
+fn send(world: &mut World, subject: &str, signer: u8, act: &QueueActV1) -> Accepted {
+    let payload = act.to_canonical();
+    let record = world.envelope_record(subject, &payload);
+    world.ok(RawCommand::Queue(Envelope::seal(world.scope(), &key(signer), &record), Bytes(payload)))
+}
+
+#[test]
+fn the_gate_keeps_the_commit_of_a_removed_request_and_not_of_a_withdrawn_one() {
+    let mut world = World::with_crew();
+    world.raise_level(QUEUE_LEVEL);
+    world.raise_level(TEAM_LEVEL);
+    let mut stored = Vec::new();
+    for (commit, subject, signer, cause) in
+        [(2, "agent", AGENT, RequestEnd::Withdrawn), (3, "alice", OWNER, RequestEnd::Removed)]
+    {
+        let resource = GitRef { repository: id("repo"), reference: Text::lossy(MAIN) };
+        let land = LandPayload { resource, old: Bytes(vec![1; 20]), new: Bytes(vec![commit; 20]) };
+        stored.push(land.candidate_digest().0.to_vec());
+        let request = LandingRequestV1::new(land, LandingMethod::Rebase, id("gate"), world.now() + DAY_MS);
+        let Accepted::Queued(request) = send(&mut world, "agent", AGENT, &QueueActV1::Request(Box::new(request)))
+        else {
+            panic!("the journal must queue the request")
+        };
+        send(&mut world, subject, signer, &QueueActV1::End(request, cause, None, vec![Text::lossy("a reason")]));
+    }
+    assert!(world.state.authority.queue.is_empty());
+    let withdrawn = stored[0].clone();
+    let question = v1::GateWorkRequest { stored, ..Default::default() };
+    assert_eq!(gates::work(&world.state.authority, &id("repo"), &question).unneeded, [withdrawn]);
+}
