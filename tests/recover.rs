@@ -33,6 +33,7 @@ fn a_development_organism_is_restored_by_one_command() {
         let words: Vec<&str> = command.split_whitespace().collect();
         let answer = organism.tool(&words);
         assert_eq!(answer.code, Some(0), "{command}: {answer:#?}");
+        answer
     };
     let land = |organism: &Organism, file| organism.land(&organism.commit(file), LAND_TIMEOUT_S);
     land(&organism, "saved").assert_exit(0, &[]);
@@ -46,7 +47,7 @@ fn a_development_organism_is_restored_by_one_command() {
     for node in NODES {
         organism.wipe(node);
     }
-    run(&organism, restore);
+    run(&organism, restore).assert_exit(0, &["leaves are lost", "tell the persons that refusals may be missing"]);
 
     let mut dev = command(&binary("redlatch"));
     dev.args(["dev", "--ready-within", "600"]).arg(organism.organism_folder());

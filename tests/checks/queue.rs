@@ -319,10 +319,22 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
 fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then() {
     let (organism, clone) = checked_organism("queue-revert", &[]);
     let (_runner, _service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
-    let harmful = text(&until(&clone, &detach(&clone, "--rebase", "harmful", "1"), "landed")["intent"]);
+    let request = detach(&clone, "--rebase --waive test", "harmful", "1");
+    let signed = approve(&clone, &request);
+    let harmful = text(&until(&clone, &request, "landed")["intent"]);
+    assert_ne!(signed, harmful);
     until(&clone, &detach(&clone, "--rebase", "later", "2"), "landed");
-    clone.json("operator", &format!("red raise --scope intent:{harmful} --verb rollback --reason drill"));
-    let rollback = || clone.json("operator", "red show")["latches"][0]["rollbacks"][0].clone();
+    // A stop does not wait for slow nodes. Its order then names the review, and the operator repeats it.
+    eventually("the id of the review names its landing", STEP_TIMEOUT, || {
+        let raised =
+            clone.json("operator", &format!("red raise --scope intent:{signed} --verb rollback --reason drill"));
+        text(&raised["scope"]).contains(&harmful).then_some(())
+    });
+    let rollback = || {
+        let shown = clone.json("operator", "red show");
+        let mut rollbacks = shown["latches"].as_array().into_iter().flatten().map(|it| it["rollbacks"][0].clone());
+        rollbacks.find(|it| !it.is_null()).unwrap_or_default()
+    };
     let command =
         eventually("the failed rollback", STEP_TIMEOUT, || rollback()["revert_command"].as_str().map(str::to_owned));
     organism.wait_until_stops_end("after the RED");
@@ -348,7 +360,7 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
 
     let revert = text(&clone.json("agent", &format!("{} --detach", &command["redlatch ".len()..]))["request"]);
     let review = text(&until(&clone, &revert, "persons")["intent"]);
-    try_to_approve(&clone, &review).assert_exit(0, &["OPEN rollback: a stop has ordered"]);
+    try_to_approve(&clone, &review).assert_exit(0, &["OPEN rollback: a stop has ordered", "work was stopped: drill"]);
     until(&clone, &revert, "landed");
     let files = git(&organism.bare(), &["ls-tree", "--name-only", "main"]);
     assert!(files.contains("later") && !files.contains("harmful"), "{files}");
@@ -360,6 +372,7 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
 #[test]
 fn a_request_shows_its_last_error_and_lands_behind_a_slow_hook() {
     let (organism, clone) = checked_organism("queue-hook", &[]);
+    organism.propose_and_approve(&["check", "test", "--tries", "2"]);
     let (_runner, _service) = (Runner::start(&organism, "runner", "runner"), organism.watch());
     let ready = organism.path("signals/ready");
     // The hook first reports an outage, and then lets the gate's answers expire.
@@ -378,6 +391,23 @@ fn a_request_shows_its_last_error_and_lands_behind_a_slow_hook() {
     });
     release(&organism, "ready");
     until(&clone, &request, "landed");
+    std::fs::remove_file(&path).expect("removed");
+    clone.git("fetch -q");
+    persons_decide_a_late_pass_and_the_audit_shows_every_try(&organism, &clone);
+}
+
+/// The check has two tries. Both fail in the first request, and the second request passes on the same tree.
+fn persons_decide_a_late_pass_and_the_audit_shows_every_try(organism: &Organism, clone: &Checkout) {
+    let flaky = format!("[ -e {} ]\n", organism.path("signals/repaired"));
+    until(clone, &detach(clone, "--rebase", "flaky.test", &flaky), "check_failed");
+    release(organism, "repaired");
+    let request = text(&clone.json("agent", "land --detach --rebase")["request"]);
+    let review = text(&until(clone, &request, "persons")["intent"]);
+    try_to_approve(clone, &review).assert_exit(0, &["only in try 3, but persons allow 2"]);
+    until(clone, &request, "landed");
+    let moves = audit::until_proven(clone, "landing landing landing");
+    assert_eq!(moves[2]["checks"][0]["failed_tries"].as_array().map(Vec::len), Some(2), "{moves:#?}");
+    audit::audit(clone, "").assert_exit(0, &["test passed on runner in try 3"]);
 }
 
 #[test]
@@ -393,17 +423,48 @@ fn a_setup_that_fails_on_the_base_too_is_an_outage() {
 fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
     let (organism, clone) = checked_organism("queue-removal", &[]);
     let service = organism.watch();
-    let remove = |request: &str| text(&clone.json("approver", &format!("queue remove {request}"))["summary"]);
+    let remove = |id: &str| text(&clone.json("approver", &format!("queue remove {id} --reason duplicate"))["summary"]);
+    a_huge_change_is_refused_before_its_check(&clone);
     let removed = detach(&clone, "--rebase", "unwanted", "an unwanted line\n");
     until(&clone, &removed, "checks");
+    let postponed = detach(&clone, "--rebase", "wanted", "a line for later\n");
+    until(&clone, &postponed, "checks");
+    let first = || text(&clone.json("agent", "queue")["entries"][0]["request"]);
+    assert_eq!(first(), removed);
+    clone.json("approver", &format!("queue front {postponed}"));
+    assert_eq!(first(), postponed);
+
     assert!(!remove(&removed).contains("WARNING"));
+    clone.json("approver", &format!("queue remove {postponed} --may-ask-again"));
     let _runner = Runner::start(&organism, "runner", "runner");
-    until(&clone, &detach(&clone, "--rebase", "unwanted", "an unwanted line\nand another\n"), "persons");
+    until(&clone, &text(&clone.json("agent", "land --detach --rebase")["request"]), "landed");
+    clone.git("fetch -q");
+    let copy = detach(&clone, "--rebase", "unwanted", "an unwanted line\nand another\n");
+    let review = text(&until(&clone, &copy, "persons")["intent"]);
 
     // The open request lets the agent ask for its commit again, although no service can list it.
     service.stop();
     let unlisted = text(&clone.json("agent", "land --detach --squash")["request"]);
+    try_to_approve(&clone, &review).assert_exit(0, &["the refused work was removed by approver: duplicate"]);
     assert!(remove(&unlisted).contains("a copy of it can land without persons"));
+}
+
+/// Requests 1,025 files of 1 MiB, which git stores as one blob. No runner runs, so a check would never end.
+fn a_huge_change_is_refused_before_its_check(clone: &Checkout) {
+    let write = |arguments: &[&str], input: &[u8]| {
+        redlatch_fakes::git::output(redlatch_fakes::git::command(&clone.folder).args(arguments), input)
+    };
+    let blob = write(&["hash-object", "-w", "--stdin"], &vec![0; 1 << 20]);
+    let files = String::from_iter((0..1_025).map(|it| format!("\n100644 blob {blob}\t{it}")));
+    let tree = write(&["mktree"], format!("{}{files}\n", clone.git("ls-tree HEAD")).as_bytes());
+    let commit = clone.git(&format!("commit-tree -p HEAD -m huge {tree}"));
+    // The git gate measures a new branch in another step than an existing one.
+    for branch in ["main", "topic"] {
+        let request = clone.json("agent", &format!("land --detach --ref {branch} --commit {commit}"));
+        let summary = text(&until(clone, &text(&request["request"]), "refused")["summary"]);
+        assert!(summary.contains("the change has 1074790400 bytes"), "{summary}");
+    }
+    assert_eq!(clone.json("agent", &format!("check show --commit {commit}"))["tries"], json!([]));
 }
 
 #[test]

@@ -114,6 +114,29 @@ mod tests {
     }
 
     #[test]
+    fn a_large_change_goes_to_persons_only_if_enough_verifiers_have_no_other_objection() {
+        let rejection = |evaluator: &str, sentence: &str| v1::ProgressFinding {
+            evaluator: evaluator.into(),
+            verdict: VoteVerdict::Reject.word().into(),
+            sentences: vec![sentence.into()],
+        };
+        let limit = format!("{SIZE_FINDING}: file large has 1200000 bytes");
+        let (size, other) = (rejection("git", &limit), rejection("command", "secret: file large has a key"));
+        let only_size = |last_findings: Vec<v1::ProgressFinding>| {
+            let vote = |findings| v1::ProgressVote {
+                verdict: VoteVerdict::Reject.word().into(),
+                findings,
+                ..Default::default()
+            };
+            let votes = vec![vote(vec![size.clone()]), vote(last_findings)];
+            Objections { votes, ..Objections::default() }.only_size(2).map(|it| it.to_string())
+        };
+        assert_eq!(only_size(vec![size.clone()]), Some(limit));
+        assert_eq!(only_size(vec![size.clone(), other]), None);
+        assert_eq!(only_size(Vec::new()), None, "the findings of this rejection have not arrived");
+    }
+
+    #[test]
     fn counts_the_findings_over_the_limit_and_gives_each_finding_one_line() {
         let text = explained(Vec::new(), (0..FINDINGS_MAX + 3).map(|it| format!("{it}\nhint: \u{202e}")).collect());
         assert_eq!(text.lines().count(), FINDINGS_MAX + 2, "{text}");
