@@ -464,6 +464,9 @@ fn a_huge_change_is_refused_before_its_check(clone: &Checkout) {
         let summary = text(&until(clone, &text(&request["request"]), "refused")["summary"]);
         assert!(summary.contains("the change has 1074790400 bytes"), "{summary}");
     }
+    let waited = clone.run(&format!("land --wait 120 --commit {commit}"));
+    waited.assert_exit(REFUSED, &["split it"]);
+    assert!(!waited.err.contains("open work"), "{waited:#?}");
     assert_eq!(clone.json("agent", &format!("check show --commit {commit}"))["tries"], json!([]));
 }
 

@@ -317,6 +317,10 @@ impl<'a> Follower<'a> {
                 let has_authority = self.plan.arguments.ask || self.grant().is_some();
                 freeze_failure(refusal, self.plan.arguments.mission.is_some(), has_authority)
             }
+            // The remarks name the limit and the way out. The code's own hint is about open work.
+            (RequestEnd::Refused, Some(Refusal::LimitExceeded), None) => {
+                return Err(Failure { hint: None, ..end_failure(end) });
+            }
             (RequestEnd::Refused, _, Some(cause)) => {
                 return Err(Failure { text: end_failure(end).text, ..cause.failure() });
             }
