@@ -111,7 +111,7 @@ sed -i 's/^cache = false/cache = true\nprivate_addresses = ["127.0.0.1"]/' ../or
 redlatch dev ../organism --ready-within 600 --host "$registry" --host "$mirror" >../dev.log 2>&1 &
 await dev 'ready; '
 await dev 'the check "test" '
-has dev 'the check "test" passes on main'
+has dev 'the check "test" works'
 commit "$get/$registry/hold https://$mirror/hold?no"
 run land
 git -C ../organism/repositories/demo.git cat-file --batch-all-objects --batch >../objects
