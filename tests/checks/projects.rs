@@ -62,7 +62,7 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     assert_eq!(cached(), 2);
 
     let mut propose = clone.command("operator", "propose check other --try --command ls");
-    Answer::of(&mut propose).assert_exit(0, &["WARNING: check other does not test the commit"]);
+    Answer::of(&mut propose).assert_exit(0, &["WARNING: the check \"other\" does not test the commit"]);
     let shown = clone.approve();
     assert!(
         shown.contains("check other DOES NOT TEST THE COMMIT") && shown.contains("checkout: an overlay"),
