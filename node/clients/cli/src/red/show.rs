@@ -23,7 +23,7 @@ fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> S
 
 fn outbox_text(outbox: &Outbox) -> String {
     let head = format!(
-        "outbox of the sentinel: REDs signed: {}, with {} still being carried out; {}\n",
+        "outbox of the sentinel: REDs signed: {}, with {} open; {}\n",
         outbox.head,
         outbox.open.len(),
         outbox.health
