@@ -16,7 +16,8 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckV1;
 use toml::{Table, Value};
 
-use super::project::{CHECK, Project, made_for};
+use super::project::{CHECK, Project};
+use super::record::made_for;
 use super::survey::Survey;
 use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
 use crate::approvers::{self, APPROVAL_TIMEOUT};

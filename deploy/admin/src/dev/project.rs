@@ -15,7 +15,7 @@ use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
 use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
-use super::record::is_recorded;
+use super::record::{REPO_FILE, identity, is_made_for};
 use super::survey::Survey;
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
@@ -26,8 +26,6 @@ use crate::services::binary;
 
 /// The name of the check that `redlatch dev` defines.
 pub(super) const CHECK: &str = "test";
-/// The file that says which repository an organism was made for.
-const REPO_FILE: &str = "made-for";
 
 /// The user's repository, and its check. On an organism that exists, each option changes it or is refused.
 #[derive(Args)]
@@ -318,30 +316,6 @@ impl Project {
             None => Ok(()),
         }
     }
-}
-
-/// The repository that an organism is made for. Earlier versions have not stored it.
-pub(crate) fn made_for(organism: &Path) -> Option<String> {
-    std::fs::read_to_string(organism.join(REPO_FILE)).ok()
-}
-
-fn is_made_for(organism: &Path, repo: &str) -> bool {
-    if let Some(first) = made_for(organism) {
-        return identity(repo) == first || is_recorded(Some(repo), organism);
-    }
-    // Without that file, the gated copy must have the first commit of the clone.
-    let Ok(root) = Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"]) else {
-        return true;
-    };
-    let mut copies = std::fs::read_dir(organism.join("repositories")).into_iter().flatten().flatten();
-    copies.any(|it| Git::in_folder(&it.path()).run(&["cat-file", "-e", &root]).is_ok())
-}
-
-/// One name for all folders and worktrees of a clone, or the URL.
-fn identity(repo: &str) -> String {
-    let folder = Git::in_folder(Path::new(repo)).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
-    let folder = folder.as_deref().unwrap_or(repo);
-    folder.strip_suffix("/.git").unwrap_or(folder).to_owned()
 }
 
 #[cfg(test)]

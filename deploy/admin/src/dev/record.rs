@@ -1,4 +1,4 @@
-//! Records the organism in the user's clone, so that commands there need no `--dir`.
+//! Records the organism in the user's clone, so that commands there need no `--dir`, and the clone in the organism.
 
 use std::path::Path;
 
@@ -6,7 +6,8 @@ use redlatch_client::escape;
 use redlatch_client::git::Git;
 use redlatch_client::recorded::{CloneRecord, KnownOrganisms};
 
-use super::project::made_for;
+/// The file that says which repository an organism was made for.
+pub(super) const REPO_FILE: &str = "made-for";
 
 /// The clone that `--repo` names. `None` for a URL and for a bare repository.
 fn clone_of(repo: &str) -> Option<CloneRecord> {
@@ -46,6 +47,31 @@ pub(super) fn is_recorded(repo: Option<&str>, organism: &Path) -> bool {
 
 fn records(clone: &CloneRecord, organism: &Path) -> bool {
     matches!((clone.organism(), organism.canonicalize()), (Some(Ok(recorded)), Ok(folder)) if recorded == folder)
+}
+
+/// The repository that an organism is made for. Earlier versions have not stored it.
+pub(super) fn made_for(organism: &Path) -> Option<String> {
+    std::fs::read_to_string(organism.join(REPO_FILE)).ok()
+}
+
+/// Whether the organism is made for this clone or URL.
+pub(super) fn is_made_for(organism: &Path, repo: &str) -> bool {
+    if let Some(first) = made_for(organism) {
+        return identity(repo) == first || is_recorded(Some(repo), organism);
+    }
+    // Without that file, the gated copy must have the first commit of the clone.
+    let Ok(root) = Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"]) else {
+        return true;
+    };
+    let mut copies = std::fs::read_dir(organism.join("repositories")).into_iter().flatten().flatten();
+    copies.any(|it| Git::in_folder(&it.path()).run(&["cat-file", "-e", &root]).is_ok())
+}
+
+/// One name for all folders and worktrees of a clone, or the URL.
+pub(super) fn identity(repo: &str) -> String {
+    let folder = Git::in_folder(Path::new(repo)).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
+    let folder = folder.as_deref().unwrap_or(repo);
+    folder.strip_suffix("/.git").unwrap_or(folder).to_owned()
 }
 
 #[cfg(test)]

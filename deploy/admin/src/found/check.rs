@@ -19,7 +19,6 @@ use redlatch_types::{Digest, Name};
 use super::configs::stops::own_resources;
 use super::enrolment::{Enrolment, PartyRole};
 use super::genesis;
-use super::layout::is_one_server;
 use super::plan::{Passkey, Plan};
 
 /// Approvals of verifiers that a decision needs, and their failure domains (the kernel's minimum).
@@ -66,7 +65,7 @@ fn number_problems(plan: &Plan) -> Vec<String> {
     let domains: BTreeSet<&str> = plan.of_role(PartyRole::Verifier).map(|it| it.domain.as_str()).collect();
     if verifiers != VERIFIERS {
         problems.push(format!("the plan has {verifiers} verifiers: enrol exactly 4"));
-    } else if domains.len() < VOTES_REQUIRED && !is_one_server(plan) {
+    } else if domains.len() < VOTES_REQUIRED && !plan.is_one_server() {
         problems.push(format!("the 4 verifiers are in {} failure domains: place them in at least 3", domains.len()));
     }
     for role in [PartyRole::Sentinel, PartyRole::Actuator] {
@@ -157,7 +156,7 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
 fn sharing_remedy(plan: &Plan, first: &Enrolment, second: &Enrolment) -> Option<&'static str> {
     let are_both = |roles: &[PartyRole]| roles.contains(&first.role) && roles.contains(&second.role);
     let must_be_apart = are_both(&[PartyRole::Node]) || are_both(&[PartyRole::Sentinel, PartyRole::Actuator]);
-    if must_be_apart && !is_one_server(plan) {
+    if must_be_apart && !plan.is_one_server() {
         Some("each needs a host of its own")
     } else if first.domain != second.domain {
         Some("they fail together, so give them the same --domain")

@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::ONE_SERVER_DOMAIN;
-
 use super::check::{can_decide, tolerances};
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
@@ -23,21 +21,6 @@ fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
         *verifiers += 1;
     }
     domains
-}
-
-/// The seats at each address.
-fn servers(plan: &Plan) -> BTreeMap<&str, Vec<&Enrolment>> {
-    let mut servers: BTreeMap<&str, Vec<&Enrolment>> = BTreeMap::new();
-    for seat in plan.parties.iter().filter(|it| it.role.has_seat()) {
-        servers.entry(&seat.address).or_default().push(seat);
-    }
-    servers
-}
-
-/// Whether the plan founds an organism of the class "one server".
-pub(crate) fn is_one_server(plan: &Plan) -> bool {
-    let servers = servers(plan);
-    servers.len() == 1 && servers.values().flatten().all(|it| it.domain == ONE_SERVER_DOMAIN)
 }
 
 /// The seats of one server, and what its loss or an intruder costs.
@@ -72,7 +55,7 @@ fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, St
 
 /// The layout of a plan without problems, as labelled sentences.
 pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
-    if is_one_server(plan) {
+    if plan.is_one_server() {
         let costs = "one server: its loss needs a restore, and an intruder there can forge any decision";
         return vec![("servers", costs.to_owned())];
     }
@@ -81,7 +64,7 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
     let names = |test: &dyn Fn((usize, usize)) -> bool| {
         Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
     };
-    let servers = servers(plan);
+    let servers = plan.servers();
     let stop_path = plan.of_role(PartyRole::Sentinel).chain(plan.of_role(PartyRole::Actuator));
     let alone = stop_path.filter(|it| servers[it.address.as_str()].len() == 1);
     let alone = Vec::from_iter(alone.map(|it| format!("the {}", it.role)));
@@ -119,7 +102,7 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
 
 /// What the plan gives up, compared with seven servers.
 pub(super) fn warnings(plan: &Plan) -> Vec<String> {
-    if is_one_server(plan) {
+    if plan.is_one_server() {
         return Vec::new();
     }
     let domains = domains(plan);

@@ -10,7 +10,7 @@ use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_types::Canonical;
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::{HumanKeyV1, ONE_SERVER_DOMAIN};
 use serde::{Deserialize, Serialize};
 
 use super::enrolment::{Enrolment, PartyRole, from_toml};
@@ -89,6 +89,21 @@ impl Plan {
     /// The parties of one role.
     pub(crate) fn of_role(&self, role: PartyRole) -> impl Iterator<Item = &Enrolment> {
         self.parties.iter().filter(move |it| it.role == role)
+    }
+
+    /// The seats at each address.
+    pub(crate) fn servers(&self) -> BTreeMap<&str, Vec<&Enrolment>> {
+        let mut servers: BTreeMap<&str, Vec<&Enrolment>> = BTreeMap::new();
+        for seat in self.parties.iter().filter(|it| it.role.has_seat()) {
+            servers.entry(&seat.address).or_default().push(seat);
+        }
+        servers
+    }
+
+    /// Whether the plan founds an organism of the class "one server".
+    pub(crate) fn is_one_server(&self) -> bool {
+        let servers = self.servers();
+        servers.len() == 1 && servers.values().flatten().all(|it| it.domain == ONE_SERVER_DOMAIN)
     }
 
     /// The boot policy of the genesis.

@@ -27,7 +27,7 @@ use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
 use super::media::Media;
 use super::plan::{self, Plan};
-use super::{check, genesis, layout, requests, terms};
+use super::{check, genesis, requests, terms};
 use crate::advised::{Advised, check_confirmed};
 
 /// 2026-01-01. A clock before this date is wrong.
@@ -189,7 +189,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 /// Makes and signs the genesis. The organism's id is fixed from here on.
 fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
     let mut made = genesis::of(plan, root.public_key(), now, client::random())?;
-    if layout::is_one_server(plan) {
+    if plan.is_one_server() {
         let served = Some(Allowance::ServedPasskeys).filter(|it| made.kernel.allows(*it));
         made = on_one_server(made, served.as_slice());
     }
