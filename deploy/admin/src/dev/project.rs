@@ -128,7 +128,7 @@ impl Project {
         }
         if self.check.is_none() && !survey.commands.passed_over.is_empty() {
             output::note(&format!(
-                "WARNING: the commands do not use {}; if the project's tests need that, name them with --check and --setup",
+                "WARNING: the project also has {}, which is not used; if its tests need that, give --check and --setup",
                 survey.commands.passed_over.join(", ")
             ));
         }
