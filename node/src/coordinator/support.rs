@@ -98,6 +98,12 @@ impl Support {
         if authority.records_approvals() { authority.approvals_of(*intent).count() } else { self.persons(intent) }
     }
 
+    /// Number of persons who have approved a live intent. A decision uses the approvals up, and they were enough.
+    pub(crate) fn approvals_given(&self, authority: &Authority, intent: &IntentDigest) -> u64 {
+        let is_decided = authority.intents.get(intent).is_some_and(|it| it.stage != IntentStage::Frozen);
+        if is_decided { authority.approvals_needed(*intent) } else { self.approvers(authority, intent) as u64 }
+    }
+
     /// Number of persons whose approvals this node keeps.
     pub(crate) fn persons(&self, intent: &IntentDigest) -> usize {
         self.kept_approvers(intent).len()

@@ -154,6 +154,18 @@ fn enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
 }
 
 #[test]
+fn a_decided_intent_has_had_all_its_approvals() {
+    let (mut world, digest) = world_awaiting_approval();
+    let support = Support::default();
+    assert_eq!(support.approvals_given(&world.state.authority, &digest), 0);
+    world.decide(digest);
+    let authority = &world.state.authority;
+    assert_eq!(support.approvers(authority, &digest), 0, "the decision has used the approval up");
+    assert_eq!(support.approvals_given(authority, &digest), 1);
+    assert_eq!(authority.approvals_needed(digest), 1);
+}
+
+#[test]
 fn a_committed_change_is_activated_unless_a_stop_covers_it() {
     let mut world = World::new();
     let change = revoke(&world, "other");

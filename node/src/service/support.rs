@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use redlatch_base::Role;
-use redlatch_journal::{admit, decide, explain_answer};
+use redlatch_journal::{IndexKey, admit, decide, explain_answer};
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
@@ -78,12 +78,15 @@ pub(super) async fn support<E: Engine>(
             });
         }
     };
-    let (persons, required, ended) = context.raft.read(|state| {
+    // The coordinator runs meanwhile, so the intent may already be decided, or even finished.
+    let (given, required, ended) = context.raft.read(|state| {
         let authority = &state.authority;
-        let persons = context.support().approvers(authority, &intent);
+        let given = context.support().approvals_given(authority, &intent);
         let ended = !authority.intents.contains_key(&intent);
-        (persons, authority.approvals_needed(intent), ended)
+        (given, authority.approvals_needed(intent), ended)
     });
+    let ended_approved = ended && matches!(context.raft.find(&IndexKey::Authorized(intent).to_bytes()), Ok(Some(_)));
+    let persons = if ended_approved { required } else { given };
     Ok(v1::SupportResponse {
         refusal: String::new(),
         intent_digest: intent.0.0.to_vec(),
