@@ -44,7 +44,8 @@ founds_with_the_old_release() {
     approving $job
 }
 
-# during_landings COMMAND...: Anna approves, and a pull request lands before and after the command.
+# during_landings COMMAND...: Anna approves, and a pull request lands before and after the command. The command
+# must not use `expect`, because the approvals write the same file meanwhile.
 during_landings() {
     touch streaming
     {
@@ -63,9 +64,11 @@ landed() { git -C auditor fetch --quiet "$url" main && git -C auditor rev-list -
 
 upgrade_by_playbook() {
     local upgrade=(play upgrade -e redlatch_release=none) draft before
-    expect 2 'No server has changed' "${upgrade[@]}"
+    if "${upgrade[@]}" >/dev/null; then fail 'the play has not waited for the root'; fi
+    said 'No server has changed'
     draft="$(echo public/builds-*.toml)"
-    expect 0 act unshare --net redlatch root sign "$draft" --key media/a/root.key --out "${draft%toml}act" --yes
+    unshare --net redlatch root sign "$draft" --key media/a/root.key --out "${draft%toml}act" --yes >signed.log 2>&1 ||
+        fail 'the root cannot sign the list of builds'
     before="$(landed)"
     "${upgrade[@]}" >/dev/null || fail 'the upgrade has failed'
     [ "$(landed)" -gt "$before" ] || fail 'nothing has landed during the upgrade'
@@ -81,8 +84,8 @@ upgrades_under_landings() {
 
 backs_up() {
     rm -rf backups
-    expect 0 changed=1 play backup
-    expect 0 leaves redlatch snapshot verify backups/acme
+    play backup >/dev/null || fail 'the backup has failed'
+    redlatch snapshot verify backups/acme >verified.log 2>&1 || fail 'the backup does not verify'
 }
 
 # Follows the changelog's steps.
