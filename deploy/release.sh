@@ -85,7 +85,7 @@ while read -r url commit; do
     fetch_clone "$url" "$commit" </dev/null || lacks g6-brain "the clone of ${url##*/}"
 done < <(grep -v '^#' deploy/release/clones.txt)
 needs g0-static cargo-fmt cargo-clippy
-needs g0-tests cargo c++
+needs g0-tests cargo cc
 needs g7 chromium node openssl schemathesis
 needs g8-agents node openssl schemathesis
 

@@ -54,7 +54,11 @@ with_cargo() {
 # Clippy links nothing, so RocksDB need not be compiled.
 gate_static() { ROCKSDB_LIB_DIR="$work" with_cargo "$source/deploy/lint/check.sh" fmt clippy clippy-sim; }
 
-gate_tests() { with_cargo "$source/deploy/test.sh"; }
+# The other tests start sandboxes of their own, and the programs of all tests do not fit on the sandbox's disk.
+gate_tests() {
+    with_cargo env --chdir="$source" RUSTC_WRAPPER="$source/deploy/compiler/quick-tests" \
+        cargo test --locked --quiet --no-fail-fast --package=redlatch-{types,journal,ballot,watch}
+}
 
 # The runner's PATH must name the folder with the clones of clones.txt, because the sandbox shows only such folders.
 gate_brain() {
