@@ -24,6 +24,7 @@ use std::thread;
 use std::time::Duration;
 
 use redlatch_fakes::git::run as git;
+use redlatch_tests::ballots::Ballots;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command, page};
@@ -543,6 +544,8 @@ fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
 fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
     let (mut organism, clone) = checked_organism("model", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
+    clone.commit("earlier", "");
+    let earlier = clone.json("agent", "land")["intent"].as_str().expect("an id").parse().expect("a digest");
     let (url, questions, release) = slow_provider();
     let url = format!("evaluate.model.url={url}");
     let slow = ["evaluate.evaluators=git,evidence,model", "evaluate.model.model=slow", &url];
@@ -552,6 +555,10 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
         organism.spawn_with(name, settings);
         organism.wait_ready(name);
     }
+    let ballots = Ballots::of(&organism);
+    eventually("the leader's probe finds the longer deadline", STEP_TIMEOUT, || {
+        ballots.progress(earlier).filter(|it| it.ballot_ms > 0)
+    });
     let commit = clone.commit("judged", "");
     let mut landing = clone.landing("", "check test: passed");
     questions.recv_timeout(STEP_TIMEOUT).expect("the verifier asks");
