@@ -120,6 +120,9 @@ impl Files<'_> {
                 }
             }
         }
+        if found.is_empty() && !has_test_target {
+            found.extend(self.loose_python().map(|it| ("", it)));
+        }
         let joined = |command: fn(&Commands) -> &String| {
             let given = found.iter().filter(|(_, it)| !command(it).is_empty());
             let lines = given.map(|(prefix, it)| match prefix.strip_suffix('/') {
@@ -138,6 +141,24 @@ impl Files<'_> {
         let passed_over =
             files.filter(|(_, word)| !setup.contains(word) && !check.contains(word)).map(|(file, _)| file);
         Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
+    }
+
+    /// The commands for Python tests without any file that describes a project.
+    fn loose_python(self) -> Option<Commands> {
+        let is_test = |path: &&String| {
+            let name = path.rsplit('/').next().unwrap_or(path);
+            name.starts_with("test_") && name.ends_with(".py")
+        };
+        let tests = Vec::from_iter(self.paths.iter().filter(is_test));
+        // unittest finds only its own classes, and not in every folder. pytest finds all tests, but needs a download.
+        let suits_unittest = |path: &&String| !path.contains('/') && (self.read)(path).contains("TestCase");
+        if tests.is_empty() {
+            None
+        } else if tests.iter().all(suits_unittest) {
+            commands("", "python3 -m unittest -v")
+        } else {
+            commands("python3 -m venv .venv && .venv/bin/pip install -q pytest", ".venv/bin/python -m pytest")
+        }
     }
 
     pub(super) fn names(self) -> Names {
@@ -413,7 +434,11 @@ mod tests {
     #[test]
     fn proposes_the_commands_of_each_ecosystem() {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
-        let table: [(&[&str], &str, &str); 24] = [
+        let table: [(&[&str], &str, &str); 28] = [
+            (&["a.py", "test_a.py=class A(unittest.TestCase):"], "", "python3 -m unittest -v"),
+            (&["test_a.py=class A(unittest.TestCase):", "test_b.py=def test_b():"], "install -q pytest", "-m pytest"),
+            (&["tests/test_a.py=class A(unittest.TestCase):"], "install -q pytest", "-m pytest"),
+            (&["Makefile=test:", "test_a.py"], "", "make test"),
             (
                 &["test_a.py", "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
                 "pytest -e '.[tests]'",

@@ -117,8 +117,8 @@ impl Project {
         };
         let typed = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
         if typed.command.is_empty() {
-            return Err(usage(format!("cannot tell from the files of {repo} how its tests run"))
-                .hint("name the command, such as --check \"make test\""));
+            return Err(usage(format!("cannot tell how the tests of the repository {repo:?} run"))
+                .hint("name the command that runs them, such as --check \"sh test.sh\""));
         }
         if self.check.is_none() && !survey.commands.left_out.is_empty() {
             output::note(&format!(
