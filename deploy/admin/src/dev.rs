@@ -450,24 +450,14 @@ fn print_running(
 
 /// Reports each process that ends. Returns `true` once all have ended, `false` when the user stops the command.
 async fn watch(processes: &mut [Process]) -> bool {
+    let report_end = async |process: &mut Process| {
+        let how = process.child.until_ended().await;
+        let next = "To start it again, press Ctrl-C and repeat this command";
+        output::note(&format!("{} stopped ({how}); the others continue. {next}", process.name));
+    };
     let watching = async {
-        loop {
-            let mut running = 0;
-            for process in processes.iter_mut() {
-                match process.child.newly_ended() {
-                    Some(how) => {
-                        let next = "To start it again, press Ctrl-C and repeat this command";
-                        output::note(&format!("{} stopped ({how}); the others continue. {next}", process.name));
-                    }
-                    None => running += usize::from(process.child.ended().is_none()),
-                }
-            }
-            if running == 0 {
-                output::note("all processes have stopped");
-                return;
-            }
-            world::sleep(POLL_INTERVAL).await;
-        }
+        futures::future::join_all(processes.iter_mut().map(&report_end)).await;
+        output::note("all processes have stopped");
     };
     tokio::select! {
         biased;

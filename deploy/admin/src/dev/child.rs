@@ -91,11 +91,11 @@ impl Child {
         self.ended.clone()
     }
 
-    /// Like [`Child::ended`], but returns the status only once.
-    pub(crate) fn newly_ended(&mut self) -> Option<String> {
-        let was_known = self.ended.is_some();
+    /// Waits until the process has ended, and returns its exit status.
+    pub(crate) async fn until_ended(&mut self) -> String {
+        let status = self.process.wait().await;
         self.update_status();
-        self.ended.clone().filter(|_| !was_known)
+        status.map_or_else(|error| error.to_string(), |it| it.to_string())
     }
 
     fn update_status(&mut self) {
