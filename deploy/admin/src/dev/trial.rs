@@ -92,9 +92,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     } else {
         "weakens the tests, or changes how they run"
     };
-    output::note(&format!(
-        "a person must approve a commit that {what}; to see these rules in full, run: redlatch constitution"
-    ));
+    output::note(&format!("a person must approve a commit that {what}"));
     Ok(())
 }
 

@@ -84,7 +84,8 @@ pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
         }
         IntentCommand::List => common.print_answered(&client.intents().await?, list_text),
         IntentCommand::Show { intent } => {
-            common.print(&client.intent(client.find_intent(&intent).await?).await?, report::of)
+            let shown = client.intent(client.find_intent(&intent).await?).await?;
+            common.print(&shown, |it| report::of(it, common.verbose))
         }
     }
 }

@@ -18,7 +18,10 @@ const POLICY_NOT_MET: u8 = 3;
 
 /// Printed below every valid receipt.
 pub(crate) const HISTORY_ONLY: &str =
-    "This proves history only. To see whether anything is stopped now, run redlatch status.\n";
+    "This proves history only, and never expires. To see whether anything is stopped now, run redlatch status.\n";
+
+/// Members of an event that only the services need. `--verbose` shows them.
+const DETAILS: [&str; 2] = ["transaction", "effect_deadline"];
 
 #[derive(Subcommand)]
 pub(crate) enum ReceiptCommand {
@@ -97,10 +100,10 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
         }
         ReceiptCommand::Fetch { address, position, wait } => {
             let fetched = audit::fetch_receipts(Path::new("."), address, *position, Duration::from_secs(*wait)).await?;
-            common.print(&fetched, |it| format!("proofs of approval (receipts) now in this clone: {}\n", it.receipts))
+            common.print(&fetched, |it| format!("receipts in this clone: {} (a landing has several)\n", it.receipts))
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {
-            Ok(valid) => common.print(&valid, text),
+            Ok(valid) => common.print(&valid, |it| text(it, common.verbose)),
             Err(rejection) => reject(rejection, common.output),
         },
     }
@@ -121,12 +124,12 @@ pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
     Ok(code)
 }
 
-fn text(answer: &Valid) -> String {
+fn text(answer: &Valid, is_verbose: bool) -> String {
     let mut pairs = vec![
         ("valid", format!("yes, by the policy's {}", answer.group)),
-        ("origin", answer.origin.clone()),
-        ("position", format!("{} of {} leaves", answer.position, answer.tree_size)),
-        ("root", answer.root.clone()),
+        ("journal id", answer.origin.clone()),
+        ("entry", format!("{} of {}", answer.position, answer.tree_size)),
+        ("journal hash", answer.root.clone()),
         ("seen at", answer.seen_at.clone()),
         ("event", describe::word(&answer.event_view)),
     ];
@@ -134,7 +137,7 @@ fn text(answer: &Valid) -> String {
         pairs.insert(1, ("class", "one server, whose administrator could have forged this leaf".to_owned()));
     }
     let fields = describe::fields(&answer.event_view);
-    for (key, text) in &fields {
+    for (key, text) in fields.iter().filter(|(key, _)| is_verbose || !DETAILS.contains(&key.as_str())) {
         pairs.push((key.as_str(), text.clone()));
     }
     output::lines(&pairs) + HISTORY_ONLY

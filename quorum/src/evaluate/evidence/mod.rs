@@ -98,7 +98,7 @@ impl EvidenceEvaluator {
             };
             match found {
                 Ok(EvidenceKind::Receipt(key, it)) => {
-                    report.seen.push(format!("gate {} passed by runner {key}: {}", it.gate_id, it.command));
+                    report.seen.push(format!("check \"{}\" passed on runner {key}: {}", it.gate_id, it.command));
                     passed.push((key, *it));
                 }
                 Ok(EvidenceKind::Attestation(kind, sentence)) => {

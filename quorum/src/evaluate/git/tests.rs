@@ -504,7 +504,7 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     attach(&world, &good);
     let report = judge_evidence(&world, &new, std::slice::from_ref(&good)).await;
     assert_eq!(report.against, [""; 0]);
-    assert!(report.seen[0].contains("gate unit passed"), "{report:?}");
+    assert!(report.seen[0].contains(r#"check "unit" passed"#), "{report:?}");
 
     let other_commit = receipt(&"22".repeat(20), &key(7), |_| {});
     let failed = receipt(&new, &key(7), |it| {

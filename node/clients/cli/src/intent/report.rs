@@ -1,5 +1,5 @@
 //! The text output of `intent show`: first the result, then the votes and findings, then every step, then advice. The
-//! cause of a reset comes last, as the words of its author.
+//! cause of a reset comes last, as the words of its author. Only `--verbose` lists the votes of a unanimous decision.
 
 use std::collections::BTreeSet;
 
@@ -14,15 +14,17 @@ const NOT_PROVEN_NOTE: &str =
     "These votes are not proven: a node reported them, and the journal has no decision with them.";
 
 /// The whole answer as text.
-pub(super) fn of(report: &IntentReport) -> String {
+pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
     let decision = &report.decision;
+    let is_unanimous = !decision.signers.is_empty() && approving(decision).count() == decision.votes.len();
+    let lists_votes = is_verbose || !is_unanimous;
     let steps = report.leaves.iter().map(step).collect();
     let tables = [
-        votes(decision),
-        (vec!["SEEN BY", "EVALUATOR", "WHAT"], findings(decision)),
-        (vec!["POSITION", "STEP", "PROVEN", "AT"], steps),
+        if lists_votes { votes(decision) } else { Default::default() },
+        (vec!["VERIFIERS", "LOOKED AT", "FOUND"], findings(decision)),
+        (vec!["JOURNAL ENTRY", "STEP", "RECEIPT", "TIME"], steps),
     ];
-    let mut text = output::lines(&head(report));
+    let mut text = output::lines(&head(report, lists_votes));
     for (headings, rows) in tables.iter().filter(|(_, rows)| !rows.is_empty()) {
         text += "\n";
         text += &output::table(headings, rows);
@@ -49,7 +51,7 @@ pub(super) fn of(report: &IntentReport) -> String {
     text
 }
 
-fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
+fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)> {
     let decision = &report.decision;
     let summary = short(&report.summary);
     // "declined by bob" begins with the state.
@@ -70,7 +72,7 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
         other => other.unwrap_or("has not answered"),
     };
     pairs.push(("sentinel", format!("{verdict} {}", decision.sentinel.reason).trim_end().to_owned()));
-    pairs.push(("decided by", decided_by(decision)));
+    pairs.push(("decided by", decided_by(decision, lists_votes)));
     if !report.missing.is_empty() {
         pairs.push(("missing", report.missing.join("; ")));
     }
@@ -80,16 +82,17 @@ fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
 }
 
 /// Who decides (persons, policy or verifiers), with names or numbers.
-fn decided_by(decision: &Decision) -> String {
+fn decided_by(decision: &Decision, lists_votes: bool) -> String {
     let names = [&decision.approvers, &decision.clauses].into_iter().flatten();
     let mut names: Vec<String> = names.cloned().collect();
     if !decision.signers.is_empty() {
         let domains: BTreeSet<&str> = approving(decision).map(|it| &*it.failure_domain).collect();
         let place = match domains.len() {
-            1 => "on one server".to_owned(),
-            count => format!("from {count} failure domains"),
+            1 => ", on one server".to_owned(),
+            count if lists_votes => format!(", from {count} failure domains"),
+            _ => String::new(),
         };
-        names.push(format!("{} of {} approve, {place}", approving(decision).count(), decision.votes.len()));
+        names.push(format!("{} of {} approve{place}", approving(decision).count(), decision.votes.len()));
     }
     let decider = proposal::decider(&decision.decided_by);
     if names.is_empty() { decider.to_owned() } else { format!("{decider}: {}", names.join(", ")) }
@@ -107,7 +110,7 @@ fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
         let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
         let mut row = vec![vote.verifier.clone(), vote.failure_domain.clone(), vote_text];
         let is_signer = decision.signers.contains(&vote.verifier);
-        let without_signature = if vote.verdict.as_deref() == Some("APPROVE") { "not needed" } else { "-" };
+        let without_signature = if vote.verdict.as_deref() == Some("APPROVE") { "no, three are enough" } else { "-" };
         if signed {
             row.push(if is_signer { "yes" } else { without_signature }.to_owned());
         }
@@ -149,12 +152,24 @@ fn step(leaf: &IntentLeaf) -> Vec<String> {
     let fields = describe::fields(event).into_iter();
     let mut times = fields.filter(|(name, _)| ["frozen_at", "committed_at"].contains(&&**name));
     vec![
-        format!("{:>8}", leaf.leaf.position.0),
-        // The journal's word `frozen` would read as a stop.
-        if matches!(event, EventView::Frozen { .. }) { "proposed".to_owned() } else { describe::word(event) },
-        if leaf.proven { "yes" } else { "not yet" }.to_owned(),
+        format!("{:>13}", leaf.leaf.position.0),
+        step_name(event),
+        if leaf.proven { "verified" } else { "not yet" }.to_owned(),
         times.next().map_or(String::new(), |(_, time)| time),
     ]
+}
+
+/// The journal's word for a step, with its meaning if that is not obvious.
+fn step_name(event: &EventView) -> String {
+    let word = describe::word(event);
+    match event {
+        // The journal's word `frozen` would read as a stop.
+        EventView::Frozen { .. } => "proposed".to_owned(),
+        EventView::Prepared { .. } => format!("{word}: the approval is used up"),
+        EventView::Committed { .. } => format!("{word}: the action may now be carried out"),
+        EventView::EffectReported { .. } => format!("{word}: its outcome is recorded"),
+        _ => word,
+    }
 }
 
 #[cfg(test)]
@@ -208,11 +223,11 @@ mod tests {
 
     #[test]
     fn begins_with_the_state_and_names_who_decided() {
-        let text = of(&report("done", "the branch is at 1c", true));
+        let text = of(&report("done", "the branch is at 1c", true), false);
         assert!(text.starts_with("state       done: "), "{text}");
         assert!(text.contains("decided by  persons: alice"), "{text}");
         assert!(!text.contains("not proven"), "{text}");
-        let text = of(&report("declined", "declined by bob: too late", true));
+        let text = of(&report("declined", "declined by bob: too late", true), false);
         assert!(text.starts_with("state       declined by bob: too late"));
     }
 
@@ -221,7 +236,17 @@ mod tests {
         let mut decision = report("done", "", true).decision;
         decision.signers = vec!["va".to_owned()];
         decision.votes[0].verdict = Some("APPROVE".to_owned());
-        assert_eq!(votes(&decision).1, [["vd", "west", "APPROVE", "not needed"]]);
+        assert_eq!(votes(&decision).1, [["vd", "west", "APPROVE", "no, three are enough"]]);
+    }
+
+    #[test]
+    fn lists_the_votes_only_if_they_differ_or_on_request() {
+        let mut report = report("done", "", true);
+        report.decision.signers = vec!["va".to_owned()];
+        assert!(of(&report, false).contains("DOMAIN"));
+        report.decision.votes[0].verdict = Some("APPROVE".to_owned());
+        assert!(!of(&report, false).contains("DOMAIN"));
+        assert!(of(&report, true).contains("DOMAIN"));
     }
 
     #[test]
@@ -232,11 +257,12 @@ mod tests {
             verdict: "REJECT".to_owned(),
             findings: Vec::new(),
         };
-        let text = of(&IntentReport {
+        let refused = IntentReport {
             missing: vec!["vc did not answer".to_owned(), "vd rejects".to_owned()],
             advice: vec![advice],
             ..report("refused", "insufficient_quorum", false)
-        });
+        };
+        let text = of(&refused, false);
         for part in [
             "state       refused: insufficient_quorum",
             "missing     vc did not answer; vd rejects",

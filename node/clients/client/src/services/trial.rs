@@ -119,8 +119,9 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
             format!("{}; a commit that removes or skips one of these tests needs a person's approval", report.summary())
         }
         TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
-            "{}; a commit needs a person's approval if fewer pass, or if it changes a script that starts the tests. An option \
-             such as -v would name the tests.",
+            "{}; a commit needs a person's approval if it passes with fewer tests, or changes a script that starts them\n\
+             redlatch can only count these tests; to let it notice which one is missing, make the test command print \
+             their names, usually with -v",
             report.summary()
         ),
         TestProtection::Report => {
