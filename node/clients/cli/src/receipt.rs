@@ -130,7 +130,7 @@ fn text(answer: &Valid, is_verbose: bool) -> String {
         ("journal id", answer.origin.clone()),
         ("entry", format!("{} of {}", answer.position, answer.tree_size)),
         ("journal hash", answer.root.clone()),
-        ("seen at", answer.seen_at.clone()),
+        ("signed at", answer.seen_at.clone()),
         ("event", describe::word(&answer.event_view)),
     ];
     if answer.one_server {

@@ -92,8 +92,10 @@ impl Rules {
         // The rules about paths have not seen all of a list that was cut.
         let is_only_too_large = against.is_empty() && !too_large.is_empty() && !change.truncated;
         against.extend(too_large);
-        let mut seen =
-            vec![format!("commit {new}: {files} files changed, {bytes} bytes, {} commits read", change.commits)];
+        let mut seen = vec![format!(
+            "commit {new}: changed files: {files}, now {bytes} bytes in size, commits: {}",
+            change.commits
+        )];
         seen.extend(is_only_too_large.then(|| crate::evaluate::ONLY_TOO_LARGE.to_owned()));
         Report { seen, against }
     }

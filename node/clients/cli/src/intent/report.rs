@@ -68,7 +68,7 @@ fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)>
         ("proposer", report.proposer.clone()),
     ];
     let verdict = match decision.sentinel.verdict.as_deref() {
-        Some("GREEN") => "GREEN: this watchdog saw no reason to stop",
+        Some("GREEN") => "GREEN: no objection from this service, which issues all orders to stop",
         other => other.unwrap_or("has not answered"),
     };
     pairs.push(("sentinel", format!("{verdict} {}", decision.sentinel.reason).trim_end().to_owned()));
@@ -152,7 +152,7 @@ fn step(leaf: &IntentLeaf) -> Vec<String> {
     let fields = describe::fields(event).into_iter();
     let mut times = fields.filter(|(name, _)| ["frozen_at", "committed_at"].contains(&&**name));
     vec![
-        format!("{:>13}", leaf.leaf.position.0),
+        format!("{:>8}", leaf.leaf.position.0),
         step_name(event),
         if leaf.proven { "verified" } else { "not yet" }.to_owned(),
         times.next().map_or(String::new(), |(_, time)| time),
