@@ -120,9 +120,6 @@ impl Files<'_> {
                 }
             }
         }
-        if found.is_empty() && !has_test_target {
-            found.extend(self.loose_python().map(|it| ("", it)));
-        }
         let joined = |command: fn(&Commands) -> &String| {
             let given = found.iter().filter(|(_, it)| !command(it).is_empty());
             let lines = given.map(|(prefix, it)| match prefix.strip_suffix('/') {
@@ -143,22 +140,30 @@ impl Files<'_> {
         Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
     }
 
-    /// The commands for Python tests without any file that describes a project.
-    fn loose_python(self) -> Option<Commands> {
+    /// The commands for Python tests in a repository without a build file.
+    pub(super) fn loose_python(self) -> Option<Commands> {
+        let has_build_file = BUILD_FILES.iter().any(|(file, _)| self.paths.contains(*file));
         let is_test = |path: &&String| {
             let name = path.rsplit('/').next().unwrap_or(path);
-            name.starts_with("test_") && name.ends_with(".py")
+            name.strip_suffix(".py").is_some_and(|it| it.starts_with("test_") || it.ends_with("_test"))
         };
         let tests = Vec::from_iter(self.paths.iter().filter(is_test));
-        // unittest finds only its own classes, and not in every folder. pytest finds all tests, but needs a download.
-        let suits_unittest = |path: &&String| !path.contains('/') && (self.read)(path).contains("TestCase");
-        if tests.is_empty() {
-            None
-        } else if tests.iter().all(suits_unittest) {
-            commands("", "python3 -m unittest -v")
-        } else {
-            commands("python3 -m venv .venv && .venv/bin/pip install -q pytest", ".venv/bin/python -m pytest")
+        if tests.is_empty() || has_build_file || self.paths.contains("Makefile") {
+            return None;
         }
+        // unittest needs no download, but silently skips plain functions, and files in folders or with other names.
+        let suits_unittest = |path: &&String| {
+            let text = (self.read)(path);
+            let has_function = text.lines().any(|it| it.trim_start_matches("async ").starts_with("def test"));
+            let is_found = path.starts_with("test_") && !path.contains(['/', '-']);
+            is_found && text.contains("TestCase") && !has_function && !text.contains("pytest")
+        };
+        if tests.iter().all(suits_unittest) {
+            return commands("", "python3 -m unittest -v");
+        }
+        let search_path = if self.names().has_src { "PYTHONPATH=src " } else { "" };
+        let setup = "python3 -m venv .venv && .venv/bin/pip install -q pytest";
+        commands(setup, format!("{search_path}.venv/bin/python -m pytest"))
     }
 
     pub(super) fn names(self) -> Names {
@@ -434,11 +439,7 @@ mod tests {
     #[test]
     fn proposes_the_commands_of_each_ecosystem() {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
-        let table: [(&[&str], &str, &str); 28] = [
-            (&["a.py", "test_a.py=class A(unittest.TestCase):"], "", "python3 -m unittest -v"),
-            (&["test_a.py=class A(unittest.TestCase):", "test_b.py=def test_b():"], "install -q pytest", "-m pytest"),
-            (&["tests/test_a.py=class A(unittest.TestCase):"], "install -q pytest", "-m pytest"),
-            (&["Makefile=test:", "test_a.py"], "", "make test"),
+        let table: [(&[&str], &str, &str); 24] = [
             (
                 &["test_a.py", "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
                 "pytest -e '.[tests]'",
@@ -489,6 +490,25 @@ mod tests {
             assert!(found.setup.contains(setup) && found.check.ends_with(check), "{found:?}");
         }
         assert_eq!(with_files(&["README", "requirements.txt"], |it| it.commands()), Commands::default());
+    }
+
+    #[test]
+    fn guesses_a_command_that_runs_all_loose_python_tests() {
+        let class = "test_a.py=class A(unittest.TestCase):";
+        let pytest = Some(".venv/bin/python -m pytest");
+        let table: [(&[&str], Option<&str>); 8] = [
+            (&["a.py", class], Some("python3 -m unittest -v")),
+            (&["test_a.py=class A(unittest.TestCase):\ndef test_b():"], pytest),
+            (&[class, "b_test.py=class B(unittest.TestCase):"], pytest),
+            (&[class, "tests/test_b.py=class B(unittest.TestCase):"], pytest),
+            (&["src/a.py", "tests/test_a.py"], Some("PYTHONPATH=src .venv/bin/python -m pytest")),
+            (&[class, "Makefile=check:"], None),
+            (&[class, "mix.exs"], None),
+            (&["a.py"], None),
+        ];
+        for (files, check) in table {
+            assert_eq!(with_files(files, |it| it.loose_python()).map(|it| it.check).as_deref(), check, "{files:?}");
+        }
     }
 
     #[test]

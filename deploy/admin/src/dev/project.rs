@@ -105,7 +105,10 @@ impl Project {
         binary("redlatch-runner")?;
         let mut shape = shape.clone();
         shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
-        let survey = Survey::of(repo);
+        let mut survey = Survey::of(repo);
+        if self.check.is_none() {
+            survey.accept_guess();
+        }
         let proposed = Check {
             repository: shape.repository.to_string(),
             name: CHECK.to_owned(),

@@ -16,6 +16,8 @@ use crate::found::configs::runner::Sandbox;
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(super) commands: Commands,
+    /// Commands for a project without a file that describes it. They may be wrong, so they need a trial.
+    guess: Option<Commands>,
     names: Names,
     /// The work trees of the user's clone.
     trees: Vec<PathBuf>,
@@ -72,7 +74,14 @@ impl Survey {
             read: &read,
             has_program: &|name| std::env::split_paths(&folders).any(|it| it.join(name).is_file()),
         };
-        Survey { commands: files.commands(), names: files.names(), trees: Vec::new() }
+        Survey { commands: files.commands(), guess: files.loose_python(), names: files.names(), trees: Vec::new() }
+    }
+
+    /// Takes the guessed commands if the project's files name no check.
+    pub(super) fn accept_guess(&mut self) {
+        if let Some(guess) = self.guess.take().filter(|_| self.commands.check.is_empty()) {
+            self.commands = guess;
+        }
     }
 
     /// The usual check and its setup. Each may be empty.
