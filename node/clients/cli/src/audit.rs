@@ -43,7 +43,7 @@ fn text(answer: &AuditedBranch) -> String {
         ("head", answer.head.clone()),
     ];
     pairs.extend(class(&answer.origin).map(|it| ("class", it)));
-    pairs.extend(answer.seen_at.clone().map(|it| ("seen at", it)));
+    pairs.extend(answer.seen_at.clone().map(|it| ("signed at", it)));
     let commit = |it: &AuditedCommit| format!("{} {}", it.commit, it.summary).trim_end().to_owned();
     for it in &answer.moves {
         match it.kind.as_str() {

@@ -18,7 +18,7 @@ const POLICY_NOT_MET: u8 = 3;
 
 /// Printed below every valid receipt.
 pub(crate) const HISTORY_ONLY: &str =
-    "This proves history only, and never expires. To see whether anything is stopped now, run redlatch status.\n";
+    "This proves history only. To see whether anything is stopped now, run redlatch status.\n";
 
 /// Members of an event that only the services need. `--verbose` shows them.
 const DETAILS: [&str; 2] = ["transaction", "effect_deadline"];
@@ -127,8 +127,8 @@ pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
 fn text(answer: &Valid, is_verbose: bool) -> String {
     let mut pairs = vec![
         ("valid", format!("yes, by the policy's {}", answer.group)),
-        ("journal id", answer.origin.clone()),
-        ("entry", format!("{} of {}", answer.position, answer.tree_size)),
+        ("origin", format!("{} (the journal's name)", answer.origin)),
+        ("entry", format!("{} (the journal had {} entries)", answer.position, answer.tree_size)),
         ("journal hash", answer.root.clone()),
         ("signed at", answer.seen_at.clone()),
         ("event", describe::word(&answer.event_view)),

@@ -52,7 +52,7 @@ pub(super) async fn judge(
                     .seen
                     .push(format!("the manifests of check {name} only have higher versions or other descriptions"));
             }
-            None => report.seen.push(format!("no file that controls how check \"{name}\" runs has changed")),
+            None => report.seen.push(format!("no file that defines the check \"{name}\" has changed")),
         }
         judge_tests(quarantine, case, landing, (check, checked), &paths, report).await?;
     }

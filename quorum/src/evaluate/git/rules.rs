@@ -92,10 +92,9 @@ impl Rules {
         // The rules about paths have not seen all of a list that was cut.
         let is_only_too_large = against.is_empty() && !too_large.is_empty() && !change.truncated;
         against.extend(too_large);
-        let mut seen = vec![format!(
-            "commit {new}: changed files: {files}, now {bytes} bytes in size, commits: {}",
-            change.commits
-        )];
+        let files = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
+        let commits = if change.commits == 1 { String::new() } else { format!(", over {} commits", change.commits) };
+        let mut seen = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
         seen.extend(is_only_too_large.then(|| crate::evaluate::ONLY_TOO_LARGE.to_owned()));
         Report { seen, against }
     }

@@ -182,7 +182,7 @@ async fn approves_a_change_within_the_rules() {
     world.offer(&new);
     let report = world.judge(&old, &new).await.expect("looked");
     assert_eq!(report.against, [""; 0]);
-    assert!(report.seen[0].contains("changed files: 2, now 5 bytes"), "{:?}", report.seen);
+    assert!(report.seen[0].contains("changes 2 files (5 bytes"), "{:?}", report.seen);
     let first = world.judge("", &old).await;
     assert!(first.is_err(), "a commit that was never offered as a candidate must be refused");
     world.offer(&old);
@@ -561,7 +561,7 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
 
     world.git(&["update-ref", "HEAD", &world.commit(&[("z", b"1")], &[&fork])], b"");
     let report = world.judge("", &new).await.expect("looked");
-    assert!(report.against.is_empty() && report.seen[0].contains("changed files: 1,"), "{report:?}");
+    assert!(report.against.is_empty() && report.seen[0].contains("changes 1 file "), "{report:?}");
 
     world.offer(&fork);
     let unchanged = world.judge("", &fork).await.expect("looked");

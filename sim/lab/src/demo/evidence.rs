@@ -16,7 +16,7 @@ use super::timeline::{expect, held, print_detail, print_scene, typed};
 /// Exit code of `receipt verify` for an invalid receipt.
 const EXIT_INVALID: i32 = 1;
 /// Lines of the answer of `receipt verify` that the demo prints.
-const PRINTED_KEYS: [&str; 4] = ["valid", "position", "root", "event"];
+const PRINTED_KEYS: [&str; 4] = ["valid", "entry", "journal hash", "event"];
 /// Timeout for the git gate to store the receipts of the last landing in the repository.
 const RECEIPTS_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

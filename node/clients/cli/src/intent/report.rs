@@ -21,7 +21,7 @@ pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
     let steps = report.leaves.iter().map(step).collect();
     let tables = [
         if lists_votes { votes(decision) } else { Default::default() },
-        (vec!["VERIFIERS", "LOOKED AT", "FOUND"], findings(decision)),
+        (vec!["VERIFIERS", "EVALUATOR", "FOUND"], findings(decision)),
         (vec!["JOURNAL ENTRY", "STEP", "RECEIPT", "TIME"], steps),
     ];
     let mut text = output::lines(&head(report, lists_votes));
@@ -68,7 +68,7 @@ fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)>
         ("proposer", report.proposer.clone()),
     ];
     let verdict = match decision.sentinel.verdict.as_deref() {
-        Some("GREEN") => "GREEN: no objection from this service, which issues all orders to stop",
+        Some("GREEN") => "GREEN: the sentinel, a service that can order a stop, has no objection",
         other => other.unwrap_or("has not answered"),
     };
     pairs.push(("sentinel", format!("{verdict} {}", decision.sentinel.reason).trim_end().to_owned()));
@@ -166,7 +166,7 @@ fn step_name(event: &EventView) -> String {
         // The journal's word `frozen` would read as a stop.
         EventView::Frozen { .. } => "proposed".to_owned(),
         EventView::Prepared { .. } => format!("{word}: the approval is used up"),
-        EventView::Committed { .. } => format!("{word}: the action may now be carried out"),
+        EventView::Committed { .. } => format!("{word}: the decision is final"),
         EventView::EffectReported { .. } => format!("{word}: its outcome is recorded"),
         _ => word,
     }
