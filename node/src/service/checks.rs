@@ -143,6 +143,10 @@ pub(super) async fn work<E: Engine>(
     loop {
         applied.borrow_and_update();
         let answer = work_now(context, caller, request.clone())?;
+        if answer.job.is_some() {
+            // The caller now asks any node for the job's receipt. A follower would first wait for the leader's witnesses.
+            context.raft.cosigner().needs_witnesses(applied.borrow().size);
+        }
         let left = allowed_wait.max(JOB_WAIT).saturating_sub(begun.elapsed());
         let may_wait = is_idle && answer.job.is_none() && !left.is_zero();
         let looks_again = may_wait
