@@ -8,8 +8,9 @@ use crate::markdown::table;
 pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
 const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
 /// The measures that the README shows, each with its name there.
-const HEADLINES: [(&str, &str); 3] = [
+const HEADLINES: [(&str, &str); 4] = [
     ("landing with a ready receipt, p50", "a landing whose tests have already run"),
+    ("8 landings, queue: time", "eight agents that land at once, with tests of ten seconds"),
     ("RED signed to latched at a node, saturated, p50", "a stop on a fully loaded server, until it is recorded"),
     ("appends per second, 64 clients", "writes to the journal, from 64 clients"),
 ];

@@ -130,7 +130,7 @@ fn replaces_only_the_paragraph_after_the_mark_of_an_insert() {
     assert!(inserts::replace(page, "y", "new").is_err());
 }
 
-const RECORD: &str = r#"{"result": {"runs": [{"errors": {}}], "rows": [{"measure": "m", "command": "", "measured": 5,
+const RECORD: &str = r#"{"result": {"runs": [{"errors": {}}], "rows": [{"measure": "m", "measured": 5,
     "unit": " ms", "ratio": 2, "ratios": [1, 2, 3], "target": "≤ 2", "met": true}]}}"#;
 
 #[test]
@@ -149,6 +149,7 @@ fn the_readme_shows_baselines_and_no_target() {
 fn rejects_a_record_with_errors_or_without_a_measure_of_the_readme() {
     assert!(measured::all(&RECORD.replace("{}", r#"{"limit": "3"}"#)).is_err());
     assert!(measured::all("null").is_err());
+    assert!(measured::all(&RECORD.replace(": 5,", ": null,")).is_err(), "a row without a figure");
     assert!(measured::headlines(RECORD).is_err());
 }
 
