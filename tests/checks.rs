@@ -24,7 +24,7 @@ use std::thread;
 use std::time::Duration;
 
 use redlatch_fakes::git::run as git;
-use redlatch_tests::ballots::Ballots;
+use redlatch_tests::caller::Caller;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command, page};
@@ -555,9 +555,10 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
         organism.spawn_with(name, settings);
         organism.wait_ready(name);
     }
-    let ballots = Ballots::of(&organism);
+    let agent = Caller::of(&organism, "clients/agent");
     eventually("the leader's probe finds the longer deadline", STEP_TIMEOUT, || {
-        ballots.progress(earlier).filter(|it| it.ballot_ms > 0)
+        let progress = agent.run(agent.only_node(leader(&organism)).progress(earlier, STEP_TIMEOUT));
+        progress.ok().filter(|it| it.ballot_ms > 0)
     });
     let commit = clone.commit("judged", "");
     let mut landing = clone.landing("", "check test: passed");
