@@ -63,10 +63,7 @@ fn rows(record: &str) -> Result<Vec<[String; 6]>> {
 fn cells(row: &Value) -> Option<[String; 6]> {
     let text = |name: &str| row[name].as_str();
     let value = |name: &str| Some(number(row[name].as_f64()?) + text("unit")?);
-    let measured = match text("command")? {
-        "" => value("measured")?,
-        command => format!("see `{command}`"),
-    };
+    let measured = value("measured")?;
     let reference = match value("reference") {
         Some(reference) => format!("{reference} ({})", text("reference_name")?),
         None => String::new(),
