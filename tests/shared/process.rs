@@ -3,14 +3,14 @@
 //! This module does not know what the process does. It waits for conditions, and never for a fixed
 //! time.
 
-use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use redlatch_admin::dev::Child;
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
 use crate::{eventually, repository};
 
@@ -106,47 +106,35 @@ impl Answer {
     }
 }
 
-/// A running process. Dropping this value kills it.
-pub struct Process {
-    child: Child,
-    output: PathBuf,
-}
+/// The product's [`Child`], with the assertions and faults that tests need. Dropping this value kills the process.
+pub struct Process(Child);
 
 impl Process {
     /// Starts a command. Appends its output to the file `output`.
     pub fn start(command: &mut Command, output: &Path) -> Process {
-        let file = File::options().create(true).append(true).open(output);
-        let file = file.expect("the folder of this test is writable");
-        let second = file.try_clone().expect("a second descriptor");
-        let child = command.stdout(file).stderr(second).spawn();
-        Process { child: child.expect("the process can be started"), output: output.to_path_buf() }
+        Process(Child::spawn(command, output).expect("the process can be started"))
     }
 
     /// Returns the content of the output file, which may include earlier processes.
     pub fn output(&self) -> String {
-        std::fs::read_to_string(&self.output).unwrap_or_default()
+        std::fs::read_to_string(self.0.log()).unwrap_or_default()
     }
 
     /// The process id.
     pub fn id(&self) -> u32 {
-        self.child.id()
+        self.0.pid()
     }
 
-    /// The system does not reuse the id of a child until its parent has waited for it.
-    fn pid(&self) -> Pid {
-        let id = i32::try_from(self.child.id()).expect("process numbers are small");
-        Pid::from_raw(id).expect("a child has a number")
-    }
-
-    /// Sends a signal.
+    /// Sends a signal, unless the process has ended.
     pub fn signal(&self, signal: Signal) {
-        let _ = kill_process(self.pid(), signal);
+        self.0.signal(signal);
     }
 
     /// Limits the number of open file descriptors.
     pub fn limit_descriptors(&self, max: u64) {
+        let pid = i32::try_from(self.id()).ok().and_then(Pid::from_raw).expect("a child has a valid id");
         let limit = Rlimit { current: Some(max), maximum: Some(max) };
-        prlimit(Some(self.pid()), Resource::Nofile, limit).expect("it is a child process");
+        prlimit(Some(pid), Resource::Nofile, limit).expect("it is a child process");
     }
 
     /// Whether a signal has suspended every thread.
@@ -162,7 +150,7 @@ impl Process {
 
     /// Returns the exit status if the process has ended.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("it is a child process")
+        self.0.ended()
     }
 
     /// Waits until the process has ended by itself.
@@ -190,16 +178,14 @@ impl Process {
 
     /// Kills the process at once.
     pub fn kill(&mut self) {
-        self.signal(Signal::KILL);
-        self.child.wait().expect("it is a child process");
+        self.0.kill_now();
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if !matches!(self.child.try_wait(), Ok(Some(_))) {
-            self.kill();
-        }
+        // Wait for the end, because the test next opens the stores that the process has locked.
+        self.kill();
     }
 }
 

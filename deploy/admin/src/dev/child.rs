@@ -1,10 +1,12 @@
-//! A process that `redlatch dev`, the demo, a benchmark or a chaos run has started, with its log and pid file.
+//! The one handle for a started process. `redlatch dev`, the demo, the benchmarks, chaos runs and the tests all use it.
+//!
+//! Only the methods that wait asynchronously need a runtime, so a synchronous test can use the others.
 
 use std::ffi::OsString;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use redlatch_base::config::ENV_PREFIX;
@@ -16,6 +18,7 @@ use redlatch_terminal::output;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::runtime::Handle;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task;
 
 /// How long a process may take to stop before it is killed.
@@ -26,53 +29,49 @@ const LOG_LINES_SHOWN: usize = 5;
 /// Prefixes of variables that configure redlatch's processes and etcd.
 const CONFIGURING_PREFIXES: [&str; 2] = [ENV_PREFIX, "ETCD_"];
 
-/// A started process.
+/// A started process. Dropping this value kills the process.
 pub struct Child {
-    process: tokio::process::Child,
-    pid: u32,
+    process: std::process::Child,
     log: PathBuf,
-    pid_file: PathBuf,
+    pid_file: Option<PathBuf>,
     /// Its exit status, once it has ended.
-    ended: Option<String>,
+    ended: Option<ExitStatus>,
     has_ignored_stop: bool,
 }
 
 impl Child {
-    /// Starts a process. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`.
+    /// Starts a command as it is, and appends its output to the file `log`.
+    pub fn spawn(command: &mut std::process::Command, log: &Path) -> io::Result<Child> {
+        let output = File::options().create(true).append(true).open(log)?;
+        let process = command.stdout(output.try_clone()?).stderr(output).spawn()?;
+        Ok(Child { process, log: log.to_owned(), pid_file: None, ended: None, has_ignored_stop: false })
+    }
+
+    /// Starts a service. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`.
     pub fn start(name: &str, mut command: Command, folder: &Path) -> Result<Child, Failure> {
-        let failed = |error: io::Error| {
-            let text = format!("cannot start {name}: {error}");
-            Failure::new(ExitCode::Error, text)
-        };
         for subfolder in ["logs", "run"] {
             file::create_private_folder(&folder.join(subfolder))?;
         }
-        let log = folder.join("logs").join(format!("{name}.log"));
-        let out = open_log(&log).map_err(failed)?;
-        // These variables are meant for this command. The process gets everything from its file or its arguments.
-        let configures = |name: &OsString| {
-            let name = name.to_string_lossy();
-            CONFIGURING_PREFIXES.iter().any(|it| name.starts_with(it))
+        // The user has set these variables for the tool. A service takes all settings from its file or its arguments.
+        let is_setting = |variable: &OsString| {
+            let variable = variable.to_string_lossy();
+            CONFIGURING_PREFIXES.iter().any(|it| variable.starts_with(it))
         };
-        for variable in std::env::vars_os().map(|(name, _)| name).filter(configures) {
+        for variable in std::env::vars_os().map(|(name, _)| name).filter(is_setting) {
             command.env_remove(variable);
         }
-        let process = command
-            .stdin(Stdio::null())
-            .stdout(out.try_clone().map_err(failed)?)
-            .stderr(out)
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(failed)?;
-        let pid = process.id().unwrap_or(0);
+        let log = folder.join("logs").join(format!("{name}.log"));
+        let mut child = Child::spawn(command.stdin(Stdio::null()).as_std_mut(), &log)
+            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot start {name}: {error}")))?;
         let pid_file = folder.join("run").join(format!("{name}.pid"));
-        file::replace_file(&pid_file, format!("{pid}\n").as_bytes(), Access::Public)?;
-        Ok(Child { process, pid, log, pid_file, ended: None, has_ignored_stop: false })
+        file::replace_file(&pid_file, format!("{}\n", child.pid()).as_bytes(), Access::Public)?;
+        child.pid_file = Some(pid_file);
+        Ok(child)
     }
 
     /// The id of the process.
     pub fn pid(&self) -> u32 {
-        self.pid
+        self.process.id()
     }
 
     /// The file that has its output.
@@ -86,25 +85,34 @@ impl Child {
     }
 
     /// The exit status, or `None` while the process runs.
-    pub(crate) fn ended(&mut self) -> Option<String> {
-        self.update_status();
-        self.ended.clone()
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.try_wait().ok().flatten()
     }
 
-    /// Waits until the process has ended, and returns its exit status.
-    pub(crate) async fn until_ended(&mut self) -> String {
-        let status = self.process.wait().await;
-        self.update_status();
-        status.map_or_else(|error| error.to_string(), |it| it.to_string())
-    }
-
-    fn update_status(&mut self) {
-        if self.ended.is_none()
-            && let Ok(Some(status)) = self.process.try_wait()
+    fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
+        self.ended = self.process.try_wait()?;
+        if self.ended.is_some()
+            && let Some(pid_file) = self.pid_file.take()
         {
-            self.ended = Some(status.to_string());
             // The system may give this pid to another process.
-            let _ = std::fs::remove_file(&self.pid_file);
+            let _ = std::fs::remove_file(pid_file);
+        }
+        Ok(self.ended)
+    }
+
+    /// Waits until the process has ended, and returns its exit status as text.
+    pub(crate) async fn until_ended(&mut self) -> String {
+        self.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string())
+    }
+
+    async fn wait(&mut self) -> io::Result<ExitStatus> {
+        // Subscribe before the first look, so that an exit between the two is not missed.
+        let mut any_child_changed = signal(SignalKind::child())?;
+        loop {
+            if let Some(status) = self.try_wait()? {
+                return Ok(status);
+            }
+            any_child_changed.recv().await;
         }
     }
 
@@ -125,8 +133,8 @@ impl Child {
 
     /// Sends a signal, unless the process has ended.
     pub fn signal(&self, signal: Signal) {
-        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
-        if let (Some(pid), None) = (pid, &self.ended) {
+        let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
+        if let (Some(pid), None) = (pid, self.ended) {
             // Fails only if the process has just ended.
             let _ = kill_process(pid, signal);
         }
@@ -134,19 +142,32 @@ impl Child {
 
     /// Kills the process without warning, and waits until it has ended.
     pub async fn kill(&mut self) {
-        // Fails only if the process has already ended.
-        let _ = self.process.kill().await;
-        self.update_status();
+        self.signal(Signal::KILL);
+        self.until_ended().await;
+    }
+
+    /// Like [`Child::kill`], but blocks the thread and needs no runtime.
+    pub fn kill_now(&mut self) {
+        self.signal(Signal::KILL);
+        // `ended` then reads the status that this call has collected.
+        let _ = self.process.wait();
+        self.ended();
     }
 
     /// Waits until the process has ended. Kills it after a timeout.
     pub async fn wait_or_kill(&mut self) {
-        if world::timeout(DRAIN_TIMEOUT, self.process.wait()).await.is_err() {
-            output::note(&format!("process {} did not stop when asked; killing it", self.pid));
+        if world::timeout(DRAIN_TIMEOUT, self.wait()).await.is_err() {
+            output::note(&format!("process {} did not stop when asked; killing it", self.pid()));
             self.has_ignored_stop = true;
             self.kill().await;
         }
-        self.update_status();
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        // Do not wait here: a process that a chaos run traces cannot be collected while its tracer is paused.
+        self.signal(Signal::KILL);
     }
 }
 
@@ -166,6 +187,33 @@ pub fn stop_now(children: Vec<&mut Child>) {
     task::block_in_place(|| Handle::current().block_on(stop(children)));
 }
 
-fn open_log(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shell(script: &str, folder: &Path) -> Child {
+        let mut command = Command::new("sh");
+        command.args(["-c", script]);
+        Child::start("shell", command, folder).unwrap()
+    }
+
+    #[tokio::test]
+    async fn reports_the_exit_code_and_the_log_of_an_ended_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut child = shell("echo broken >&2; exit 3", folder.path());
+        assert_eq!(child.until_ended().await, "exit status: 3");
+        assert!(child.failure("shell").unwrap().to_string().contains("broken"));
+    }
+
+    #[tokio::test]
+    async fn the_pid_file_exists_until_the_process_has_ended() {
+        let folder = tempfile::tempdir().unwrap();
+        let pid_file = folder.path().join("run/shell.pid");
+        let mut child = shell("exec sleep 600", folder.path());
+        assert_eq!(child.ended(), None);
+        assert_eq!(std::fs::read_to_string(&pid_file).unwrap(), format!("{}\n", child.pid()));
+        child.kill().await;
+        assert!(child.ended().is_some());
+        assert!(!pid_file.exists());
+    }
 }
