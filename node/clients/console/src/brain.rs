@@ -1,5 +1,8 @@
 //! Advice from the brain: the impact of a landing, and the drift of blocks. No page and no decision waits for it.
 //!
+//! The console gets the advice by running the program `redlatch-brain`, which can take minutes. So a page starts the
+//! program in a background task, shows a placeholder, and polls until the answer is stored:
+//!
 //! ```text
 //!   page ─▶ Answers ─ starts ─▶ task: clone ─▶ redlatch-brain
 //!             ▲  └ pending, or the answer            │
@@ -25,27 +28,27 @@ use redlatch_client::{Failure, escape};
 use crate::html::quoted;
 use crate::{ConsoleContext, Routes};
 
-/// How long the program may take. The first ingest of a large repository takes longest.
+/// How long the program may take. Its first indexing of a large repository takes longest.
 const TIME_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// A page that loads shows a stored answer up to this age, and else asks again.
+/// When a page loads, it reuses a stored answer up to this age. For an older answer, the brain is asked again.
 const AGE_MAX: Duration = Duration::from_secs(60);
 /// Most stored and pending answers.
 const ANSWERS_MAX: usize = 32;
 
-/// These routes answer at once, so they never keep a connection of the browser.
+/// These routes answer at once, so they never occupy one of the browser's connections for long.
 pub(crate) fn routes() -> Routes {
     Router::new().route(impact::POLL, get(impact::poll)).route(drift::POLL, get(drift::poll))
 }
 
-/// `None` while the brain works.
+/// The brain's answer or failure. `None` while the brain is still working.
 type Outcome = Option<Result<Arc<Answer>, Failure>>;
 
 /// Who asks for an answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Visit {
-    /// A page that loads. It replaces a failure or an old answer.
+    /// A page that is loading. If the stored outcome is a failure or an old answer, the brain is asked again.
     Load,
-    /// A page that waits for the outcome.
+    /// The script of a loaded page that polls for the outcome. It accepts any stored outcome.
     Poll,
 }
 
@@ -53,12 +56,13 @@ pub(crate) enum Visit {
 #[derive(Default)]
 pub(crate) struct Answers {
     entries: Mutex<BTreeMap<String, (Monotonic, Outcome)>>,
-    /// One program runs at a time, because an ingest uses all cores.
+    /// One program runs at a time, because indexing a repository uses all cores.
     running: tokio::sync::Mutex<()>,
 }
 
 impl Answers {
-    /// The outcome so far. Starts `work` in the background if there is none for this key.
+    /// The outcome so far. Starts `work` in the background if this key has neither pending work nor an outcome that the
+    /// `visit` accepts.
     fn get(
         self: &Arc<Self>,
         key: String,
@@ -73,7 +77,8 @@ impl Answers {
             _ => drop(entries.remove(&key)),
         }
         if entries.len() >= ANSWERS_MAX {
-            // If all are pending, a later poll starts the work.
+            // Make room by dropping the oldest finished entry. If all entries are pending, `?` returns "pending"
+            // without starting the work, and a later poll starts it.
             let ended = entries.iter().filter(|(_, it)| it.1.is_some());
             let oldest = ended.min_by_key(|(_, it)| it.0)?.0.clone();
             entries.remove(&oldest);
@@ -106,7 +111,8 @@ fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> M
     }
 }
 
-/// The outcome on a computer without the program. Only a person's own console says how to install it.
+/// A failure if `redlatch-brain` is not installed, and otherwise `None`. Only a console on a person's own computer says
+/// how to install the program, and a console on a server does not.
 fn missing_program(context: &ConsoleContext) -> Outcome {
     let failure = redlatch_client::brain::program().err()?;
     if context.visitor.is_some() {
@@ -115,7 +121,7 @@ fn missing_program(context: &ConsoleContext) -> Outcome {
     Some(Err(failure))
 }
 
-/// What an answer could not see.
+/// Shows the limits of an answer: what the brain could not take into account.
 fn limits(answer: &Answer) -> Markup {
     html! { @for limit in &answer.limits { p.quiet { "Limit: " (quoted(&limit.text)) } } }
 }

@@ -1,4 +1,8 @@
-//! The landing queue: lists requests, and ends them. [`Carrier`] is the gate's part, and [`crate::land`] the agent's.
+//! The commands of `redlatch queue`: they list landing requests, end them, and move them to the front.
+//!
+//! An agent puts a request into the queue with [`crate::land`]. The git gate's service, the [`Carrier`], then *carries*
+//! the request through its steps. As the first step, the gate *lists* the request's commits and changed lines in the
+//! journal. That is unrelated to a `Listing`, which is the leader's view of the whole queue.
 
 mod ended;
 mod titles;
@@ -29,7 +33,7 @@ use crate::failure::{Failure, refused};
 
 /// How long an act on a request is valid, in state time.
 pub(crate) const ACT_TTL_MS: u64 = 60 * 1_000;
-/// Pause after an answer of a node that cannot wait for a change.
+/// Pause between two polls, if the node cannot hold a call open until the queue changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a removal waits until the git gate has listed the request's lines.
 const LINES_WAIT: Duration = Duration::from_secs(10);
@@ -42,11 +46,13 @@ pub(crate) struct Listing {
     pub(crate) entries: Vec<(Entry, Step)>,
     /// The gates whose service runs.
     carriers: Vec<String>,
+    /// Identifies this state of the queue, so that the next call can wait for a change.
     pub(crate) version: Vec<u8>,
     errors: Vec<v1::StepError>,
 }
 
 impl Listing {
+    /// Whether the service of this gate is running.
     pub(crate) fn is_carried_by(&self, gate: &SubjectId) -> bool {
         self.carriers.iter().any(|it| it == gate.as_str())
     }
@@ -94,6 +100,7 @@ impl Listing {
     }
 }
 
+/// The parts of a queue entry that follow from the request itself, with the given state and summary.
 fn described(
     id: Digest,
     agent: &SubjectId,
@@ -151,7 +158,7 @@ impl Client {
     }
 
     /// Takes a request out of the queue, as its agent, a person or an operator. From feature level 11 on, a removal by
-    /// another subject is a "no": persons decide the same work from then on.
+    /// a subject other than the agent counts as a "no": if the same work is proposed again, persons must decide it.
     ///
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
@@ -172,8 +179,9 @@ impl Client {
         Ok(removed)
     }
 
-    /// Returns `false` if the git gate still has to list a request after [`LINES_WAIT`]. The journal recognises a copy of
-    /// refused work only by the listed lines.
+    /// Waits until the git gate has listed the changed lines of a request. Returns `false` if that has not happened
+    /// after [`LINES_WAIT`]. A removal waits for this, because the journal recognises a copy of refused work only by
+    /// those lines.
     async fn wait_until_listed(&self, id: Digest) -> Result<bool, Failure> {
         let started = Monotonic::now();
         let mut listing = self.whole_listing().await?;
@@ -187,7 +195,8 @@ impl Client {
         Ok(true)
     }
 
-    /// Like [`Client::remove_request`], but the agent may ask again.
+    /// Like [`Client::remove_request`], but the removal does not count as a "no", so the agent may ask again. Below
+    /// feature level 11, no removal counts as a "no", and the two calls are the same.
     ///
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
@@ -217,8 +226,8 @@ impl Client {
         }
     }
 
-    /// Asks the agent of a request for changes. A comment on a line begins with `PATH:LINE: `. Persons decide the same
-    /// work from then on.
+    /// Asks the agent of a request for changes. A comment on a line begins with `PATH:LINE: `. If the same work is
+    /// proposed again, persons must decide it.
     ///
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if the subject is no person or operator.
@@ -259,25 +268,27 @@ impl Client {
         self.listing_after(None, v1::QueueRequest::default()).await
     }
 
-    /// The requests of one repository, or of all if the name is empty.
+    /// The requests of one repository, or of all repositories if the name is empty. A gate's service sets
+    /// `is_carrying`, to tell the leader that it is running.
     pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
         let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, ..Default::default() };
         self.listing_after(None, request).await
     }
 
-    /// Like [`Client::listing`], but waits a moment for another version than the known one.
+    /// Like [`Client::listing`], but if the queue still has the version `known_version`, the leader waits a moment for
+    /// a change before it answers.
     pub(crate) async fn listing_after(
         &self,
-        known: Option<Vec<u8>>,
+        known_version: Option<Vec<u8>>,
         request: v1::QueueRequest,
     ) -> Result<Listing, Failure> {
-        // A node that sends no version cannot wait for a change.
-        if known.as_ref().is_some_and(Vec::is_empty) {
+        // An empty version comes from a node that cannot wait for a change, so wait here instead.
+        if known_version.as_ref().is_some_and(Vec::is_empty) {
             world::sleep(POLL_INTERVAL).await;
         }
-        let request = v1::QueueRequest { known_version: known.unwrap_or_default(), ..request };
+        let request = v1::QueueRequest { known_version: known_version.unwrap_or_default(), ..request };
         let v1::QueueResponse { entries, carriers, version, errors } =
-            self.ask(async |left| self.nodes.queue(request, left).await).await?;
+            self.ask(async |time_left| self.nodes.queue(request, time_left).await).await?;
         let entries: Result<_, _> = entries.iter().map(|it| Canonical::from_canonical(it)).collect();
         Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers, version, errors })
     }
@@ -308,15 +319,16 @@ impl Client {
         }
         match self.whole_listing().await.ok()?.find(id) {
             Some((entry, _)) => entry.intents().next(),
-            // The request may have ended between the two questions.
+            // The request may have ended between the two calls.
             None => self.request_end(id).await.ok()??.intent_optional,
         }
     }
 
-    /// The end of a request, if the node that answers has it.
+    /// How a request has ended. `None` if the answering node has no such record, for example because the request is
+    /// open.
     pub(crate) async fn request_end(&self, id: Digest) -> Result<Option<RequestEndV1>, Failure> {
         let at = At::IndexKey(IndexKey::RequestEnded(id).to_bytes());
-        match self.ask(async |left| self.nodes.leaf(at, left).await).await {
+        match self.ask(async |time_left| self.nodes.leaf(at, time_left).await).await {
             Err(CallError::Absent(_)) => Ok(None),
             found => match Event::from_canonical(&found?.1) {
                 Ok(Event::Queue(event, _)) => Ok(event.end().cloned()),
@@ -325,6 +337,7 @@ impl Client {
         }
     }
 
+    /// Signs and submits an act on the queue. The inner result is the journal's reply.
     pub(crate) async fn act_on_queue(
         &self,
         signer: &Signer,

@@ -4,7 +4,11 @@
 //!   brief ─▶ build ─▶ files to the effector ─▶ mission ─▶ gates, review ─▶ canary ─▶ stable ─▶ folder ─▶ verify
 //! ```
 //!
-//! The client keeps nothing. The journal has the manifest and the effector has the files, so a repeat continues.
+//! The *candidate* is the built files, and its *manifest* lists the commit and the hash of each file. The *gates* are
+//! the release's named tests. To *promote* is to publish the candidate in a channel, first canary and then stable.
+//!
+//! The client stores nothing. The journal has the manifest and the effector has the files, so a repeated command
+//! continues where the last one stopped.
 
 mod brief;
 mod build;
@@ -56,13 +60,15 @@ pub struct NewRelease {
     pub brief: PathBuf,
     /// A clone of the repository. Without `build`, the brief's paths start here.
     pub source: PathBuf,
-    /// The commit, as the clone names it.
+    /// The commit: its id, or any name that git resolves in the clone.
     pub commit: String,
     /// The last channel to promote to.
     pub to: ReleaseChannel,
-    /// How long to wait for the runners' build, and again after any build.
+    /// How long to wait. The limit applies twice: to the runners' build, if there is one, and to everything after the
+    /// build.
     pub wait: Duration,
-    /// A folder that [`Client::save_release`] has written. A repeat sends from it what the effector has lost.
+    /// A folder that [`Client::save_release`] has written. If the effector has lost files, a repeated command sends
+    /// them again from this folder.
     pub saved: Option<PathBuf>,
 }
 
@@ -71,7 +77,7 @@ impl Client {
     /// it is due. Ends the mission of a candidate that has failed.
     ///
     /// # Errors
-    /// [`Unsuccessful`] unless the channel has the candidate.
+    /// [`Unsuccessful`] unless the candidate has been promoted to the requested channel.
     pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
         let mission = begin(self, request).await?;
         let failure = drive::drive(self, mission, request).await.err();
@@ -110,7 +116,8 @@ impl Client {
     }
 }
 
-/// The mission of the request: an earlier one, or else a new one.
+/// Returns the earlier mission for this version and commit, if there is one. Otherwise builds the candidate, and
+/// proposes a new mission.
 async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, Failure> {
     let brief = Brief::read(&request.brief)?;
     let version = build::word("the version", &request.version)?;
@@ -127,7 +134,11 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
     Ok(mission)
 }
 
-/// The caller's live mission with this candidate, or the one that has released it last.
+/// The caller's live mission with this version and commit, or else the mission that has already released them. `None`
+/// if a new mission is needed.
+///
+/// If the caller has a live release of another version or commit of this product, that release is given up if it has
+/// failed, and is an error otherwise. A version that was released from another commit is an error too.
 async fn earlier(
     client: &Client,
     brief: &Brief,
@@ -166,7 +177,8 @@ async fn earlier(
     }
 }
 
-/// The candidate with this version that has reached stable. The state keeps only the latest one, so this reads briefs.
+/// The candidate with this version that has reached stable. The nodes' state keeps only the latest candidate of each
+/// product, so this searches the briefs of earlier missions.
 async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<Candidate>, Failure> {
     let last = fetch_live(client, None).await?.last;
     let missions = Vec::from_iter((1..=last).rev().take(SEARCHED_MISSIONS_MAX).map(MissionNumber));
@@ -191,7 +203,8 @@ async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option
     Ok(None)
 }
 
-/// Refuses to wait for an open release whose files are gone, unless the saved folder replaces them.
+/// Makes sure that the effector still has the files of an open release. Missing files are sent again from the `saved`
+/// folder, if its files are intact. Otherwise a missing file is an error, because waiting would be useless.
 async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&Path>) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
     let stage = Stage::fetch(client, mission, &manifest).await?;
@@ -220,6 +233,7 @@ async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option
     Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
 }
 
+/// The newest mission that is a release, among the stored candidates and the live missions.
 async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
     client.in_force().await?.check_admission_level("a release")?;
     let live = fetch_live(client, None).await?.missions;

@@ -1,11 +1,13 @@
-//! Checks the evidence for a landing before anything is sent. Unsigned or mismatched files would be refused later.
+//! Checks the evidence for a landing before anything is sent. Evidence is the signed files about the commit that the
+//! caller passes with `--evidence`. There are two kinds, and these questions are asked about them:
 //!
 //! ```text
 //!   file ─▶ gate receipt: signed by an enrolled runner? passed? for this commit?
 //!        ─▶ in-toto attestation in a DSSE envelope: signed? for this commit?
 //! ```
 //!
-//! Each verifier checks every file again, with the keys in its own configuration. This check only finds errors early.
+//! Each verifier checks every file again, with the keys in its own configuration. The check here only finds an unsigned
+//! or mismatched file early.
 
 use std::path::{Path, PathBuf};
 
@@ -26,20 +28,20 @@ const EVIDENCE_HINT: &str =
 pub(super) struct Evidence {
     /// The content.
     pub(super) bytes: Vec<u8>,
-    /// SHA-256 of the file. The intent names the evidence by it.
+    /// SHA-256 of the file. The intent refers to the evidence by this digest.
     pub(super) digest: Digest,
     /// The content of a gate receipt, which a policy may require. `None` for an attestation.
     pub(super) receipt: Option<Vec<u8>>,
 }
 
 impl Evidence {
-    /// The receipt of a named check.
+    /// Wraps the gate receipt that a runner has signed for a named check.
     pub(super) fn of_runner(receipt: Vec<u8>) -> Evidence {
         Evidence { bytes: receipt.clone(), digest: Digest::of(&receipt), receipt: Some(receipt) }
     }
 }
 
-/// Reads and checks every file. `subjects` are the enrolled subjects, as the nodes show them.
+/// Reads and checks every file. `subjects` are the enrolled subjects, as the nodes report them.
 pub(super) fn read(
     files: &[PathBuf],
     land: &LandPayload,
@@ -76,7 +78,7 @@ impl Fault {
     }
 }
 
-/// Reads a file that is small enough for the gate.
+/// Reads a file. Fails if the file is larger than the git gate accepts.
 fn read_bounded(path: &Path) -> Result<Vec<u8>, Failure> {
     // Check the size first, because the file may not fit into memory. An unreadable file fails below.
     let size = std::fs::metadata(path).map_or(0, |it| it.len());

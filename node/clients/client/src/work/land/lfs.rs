@@ -1,7 +1,8 @@
 //! Uploads the Git LFS content of a landing.
 //!
-//! A commit contains only a pointer to such content. Git's own push uploads the content in a hook, and `land` runs no
-//! hooks. Without the content, the branch cannot be cloned. The search for pointers needs only git itself.
+//! For a file in Git LFS, a commit contains only a *pointer*: a small blob with the id of the content. A normal
+//! `git push` uploads the content in a hook, but `land` runs no hooks, so `send` calls this module. Without the
+//! content, the branch could not be cloned. The search for pointers needs only git, and not the program git-lfs.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +21,12 @@ const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
 const ONLY_BLOBS: [&str; 2] = ["--filter=object:type=blob", "--filter-provided-objects"];
 /// Most object ids on one command line.
 const IDS_PER_CALL: usize = 512;
-/// Git LFS finds the server of a path only if a remote has that path. The remote exists only for the call.
+/// The name of a temporary remote, which is defined only on the command line of the upload. If the repository's address
+/// is a local path, Git LFS finds the server only through a remote with that path.
 const REMOTE: &str = "redlatch-land";
 
-/// Whether [`upload`] may have work. Most landings have no pointer, and the clone alone shows that.
+/// Whether [`upload`] may have work: the landing creates the branch, or adds a pointer to it. This test reads only the
+/// local clone, and most landings add no pointer.
 pub(super) fn may_add_content(plan: &Plan<'_>) -> Result<bool, GitError> {
     let old = hex::encode(&plan.land.old.0);
     Ok(old.is_empty() || !pointers(plan, [old.as_str()].into_iter())?.is_empty())
@@ -52,19 +55,20 @@ pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
         let mut arguments = vec!["-c", &setting, "-c", "lfs.allowincompletepush=false"];
         arguments.extend(["lfs", "push", "--object-id", "--", remote]);
         arguments.extend(ids.iter().map(String::as_str));
-        git.run(&arguments).map_err(|error| failure(plan, error))?;
+        git.run(&arguments).map_err(|error| upload_failure(plan, error))?;
     }
     client.report(Progress::LfsUploaded(count));
     Ok(())
 }
 
-/// A path as an absolute one. Any other address stays as it is.
+/// Makes an address absolute if it is an existing local path. Any other address is returned unchanged.
 fn absolute(plan: &Plan<'_>, address: &str) -> String {
     let path = plan.arguments.source.join(address).canonicalize();
     path.map_or_else(|_| address.to_owned(), |it| it.display().to_string())
 }
 
-/// The remote of the source repository that `--repo` means, by its name or by its address.
+/// The name of the source repository's remote that `--repo` refers to, by name or by address. `None` if no configured
+/// remote matches.
 fn configured_remote(plan: &Plan<'_>) -> Option<String> {
     let list = ["config", "--get-regexp", r"^remote\..*\.url$"];
     let remotes = plan.git.line(&list).ok()?;
@@ -75,7 +79,7 @@ fn configured_remote(plan: &Plan<'_>) -> Option<String> {
     })
 }
 
-fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
+fn upload_failure(plan: &Plan<'_>, error: GitError) -> Failure {
     let messages = error.to_string();
     let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"].iter().any(|it| messages.contains(it));
     let reason = Failure::from(error);
@@ -89,11 +93,11 @@ fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
     Failure::new(reason.code, text).hint(reason.hint.unwrap_or_else(|| hint.to_owned()))
 }
 
-/// The ids of the content that the commit's history has, and no branch of the repository.
+/// The ids of the LFS content that is in the commit's history, but in no branch of the gated repository.
 fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
     let list = ["ls-remote", "--heads", "--end-of-options", plan.remote];
     let mut branches = plan.git.for_remote().run(&list)?;
-    // The source repository may lack the newest heads. It then knows earlier ones.
+    // The source repository may not have fetched the newest heads, so also use its remote-tracking branches.
     if let Some(name) = configured_remote(plan) {
         let tracked = format!("refs/remotes/{name}/");
         branches.extend(plan.git.run(&["for-each-ref", "--format=%(objectname)", &tracked])?);
@@ -103,10 +107,10 @@ fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
     Ok(pointers(plan, heads)?.into_iter().collect())
 }
 
-/// The ids in all pointers that the commit reaches and the `known` commits do not.
-fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
+/// The content ids in all pointers that are reachable from the plan's commit, but not from the `excluded` commits.
+fn pointers<'a>(plan: &Plan<'_>, excluded: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
     let mut range = vec![plan.commit.to_string()];
-    range.extend(known.map(|it| format!("^{it}")));
+    range.extend(excluded.map(|it| format!("^{it}")));
     let list = [
         "rev-list",
         "--objects",
@@ -119,7 +123,7 @@ fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result
     let range = range.join("\n") + "\n";
     let blobs = match plan.git.run_with_input(&[&list[..], &ONLY_BLOBS].concat(), range.as_bytes()) {
         Ok(blobs) => blobs,
-        // Before 2.32, `rev-list` cannot leave out commits and trees.
+        // Before git 2.32, `rev-list` cannot leave out commits and trees.
         Err(_) => blobs_among(&plan.git, &plan.git.run_with_input(&list, range.as_bytes())?)?,
     };
     if blobs.is_empty() {
@@ -129,14 +133,15 @@ fn pointers<'a>(plan: &Plan<'_>, known: impl Iterator<Item = &'a str>) -> Result
     ids_in(&contents).ok_or(GitError::Unreadable("cat-file"))
 }
 
-/// The lines with the ids of blobs.
+/// Keeps only the blobs among `objects`. Input and result have one object id on each line.
 fn blobs_among(git: &Git, objects: &[u8]) -> Result<Vec<u8>, GitError> {
     let kinds = git.run_with_input(&["cat-file", "--batch-check=%(objecttype) %(objectname)"], objects)?;
     let lines = kinds.split_inclusive(|byte| *byte == b'\n');
     Ok(Vec::from_iter(lines.filter_map(|it| it.strip_prefix(b"blob "))).concat())
 }
 
-/// The ids in the pointers among these blobs. Each blob is a line with its size, its content, and a line feed.
+/// The content ids in those of the blobs that are pointers. `None` if the input is malformed. For each blob, the input
+/// has a line with the size, then the content, then a line feed.
 fn ids_in(mut blobs: &[u8]) -> Option<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
     while !blobs.is_empty() {

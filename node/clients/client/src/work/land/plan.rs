@@ -1,4 +1,8 @@
-//! The two values that every step of a landing reads: who lands, and what lands.
+//! The two values that every step of a landing reads: `Caller` says who lands, and `Plan` says what lands. Each attempt
+//! to land makes both anew.
+//!
+//! The *source repository* is the caller's clone, which contains the commit. The *gated repository* is the repository
+//! behind the git gate, in which the branch moves.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,12 +33,14 @@ impl Caller {
         Ok(Caller { client, signer, rules })
     }
 
-    /// Who decides the proposal. `None` if the journal refuses it.
+    /// Predicts who decides the proposal, such as a policy, the verifiers or persons. `None` if the journal would
+    /// refuse the proposal.
     pub(super) fn variant(&self, proposal: &ProposalV1) -> Option<AuthorityVariant> {
         let mode = self.rules.epoch.active_mode;
         let payload = &proposal.payload;
         let clauses = &self.rules.constitution.policy_clauses;
         let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        // Where paths have owners, persons decide in place of a policy.
         if action.variant == AuthorityVariant::Policy && self.rules.constitution.has_owned_paths(payload) {
             return Some(AuthorityVariant::Human);
         }
@@ -46,7 +52,8 @@ impl Caller {
     }
 }
 
-/// What one attempt lands. It is checked against source repository, journal and branch before anything is sent.
+/// What one attempt lands. Before anything is sent, the plan is checked against the source repository, the journal and
+/// the branch.
 pub(super) struct Plan<'a> {
     /// The caller's arguments, unchanged. The other fields have the resolved values.
     pub(super) arguments: &'a Land,
@@ -68,16 +75,16 @@ pub(super) struct Plan<'a> {
     pub(super) rebased_from: Option<ObjectId>,
     pub(super) evidence: Vec<Evidence>,
     pub(super) origin: Origin,
-    /// What the command asks for. A repeat with the same event id must ask for the same.
+    /// The digest of what the command asks for. A repeat with the same event id must have the same digest.
     pub(super) request_digest: Digest,
     /// What is left of the caller's time limit.
     pub(super) wait: Option<Duration>,
-    /// Whether a request without a time limit lives for seven days.
+    /// Whether the landing request lives for seven days if `wait` is `None`.
     pub(super) is_durable: bool,
     /// The waived checks, ascending.
     pub(super) waived: Vec<Name>,
     pub(super) pull_request: Option<PullRequestV1>,
-    /// The gate whose service can carry the landing.
+    /// The git gate whose service can do the landing through the queue. `None` if this process must do the landing.
     pub(super) carrier: Option<SubjectId>,
 }
 
@@ -87,6 +94,7 @@ impl Plan<'_> {
         Vec::from_iter(BTreeSet::from_iter(self.evidence.iter().map(|it| it.digest)))
     }
 
+    /// Whether the landing is new, and not the repeat of an earlier command.
     pub(super) fn is_new(&self) -> bool {
         matches!(self.origin, Origin::New { .. })
     }

@@ -28,7 +28,8 @@ use crate::intent::request_end::{already_contained, freeze_failure};
 use crate::progress::Progress;
 use follow::Follower;
 
-/// How long a gate's service may take to call a new leader.
+/// How long the leader may know of no service of a gate before the service counts as stopped. After a change of leader,
+/// a running service needs some time to contact the new leader.
 pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
 
 /// Where a queued landing starts.
@@ -46,7 +47,8 @@ pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> R
     Follower::new(caller, &plan, id).run(is_new).await
 }
 
-/// Pushes the candidate, and submits the request. Returns its id, and whether it is new.
+/// Pushes the candidate, and submits the request. Returns the request's id, and whether this call has created the
+/// request.
 pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -> Result<(Digest, bool), Failure> {
     let Caller { client, signer, rules } = caller;
     let arguments = plan.arguments;
@@ -69,6 +71,7 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
     announce_new_ref(client, plan);
     let is_new = true;
     send_candidate(caller, plan, is_new)?;
+    // The expiry is 0 until the state time is known, below.
     let mut request = LandingRequestV1 {
         ingress: signer.ingress,
         asks_persons: arguments.ask,
@@ -79,7 +82,8 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
         pull_request_optional: plan.pull_request.clone(),
         ..LandingRequestV1::new(plan.land.clone(), method, gate, 0)
     };
-    let listing = client.listing(plan.land.resource.repository.as_str(), false).await?;
+    // The queue before the submission tells a new request from a repeated one.
+    let queue_before = client.listing(plan.land.resource.repository.as_str(), false).await?;
     let lifetime_ms = lifetime_ms(rules, plan);
     let submitted = client.submit_stamped(signer, &command, COMMAND_TTL_MS, |stamp| {
         // State time lags while the journal is idle. That must not shorten the lifetime.
@@ -92,7 +96,7 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
         _ => failure,
     });
     match submitted?.accepted() {
-        Ok(Accepted::Queued(id)) if listing.find(id).is_some() => {
+        Ok(Accepted::Queued(id)) if queue_before.find(id).is_some() => {
             announce_repeat(client, id).await;
             Ok((id, false))
         }
@@ -116,7 +120,8 @@ fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
     }
 }
 
-/// A repeat can extend a request, but not its frozen intent.
+/// Tells the caller that this command continues an open request, and when that request expires. A repeated command can
+/// extend the life of a request, but not the life of an intent that is already frozen.
 async fn announce_repeat(client: &Client, id: Digest) {
     client.reporter().detail(format!("continuing your open request {id}"));
     if let Ok(entry) = client.landing_request(id).await {
@@ -125,8 +130,8 @@ async fn announce_repeat(client: &Client, id: Digest) {
     }
 }
 
-/// Warns if no grant reaches the landing.
-/// This is no refusal, because only the checks show whether persons decide anyway.
+/// Warns if none of the caller's grants covers the landing. This is only a warning, because the checks may still find
+/// that persons must decide the landing, and then no grant is needed.
 pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
     let Caller { client, signer, rules } = caller;
     let payload = ActionPayload::Land(plan.land.clone());
@@ -143,7 +148,8 @@ pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
     }
 }
 
-/// Without `--wait`, the checks get their time limits, and persons an hour.
+/// How long the request lives. That is the time of `--wait` if it is given, and otherwise seven days for a durable
+/// request. Any other request gets the sum of the checks' time limits, plus an hour for persons to decide.
 fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
     let checks = rules.constitution.possible_checks_of(&plan.land.resource);
     let lifetime = match plan.wait {
@@ -154,7 +160,7 @@ fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The commit at which the change leaves its branch.
+/// The merge base of the plan's commit and the head of the branch. Fetches history if the clone lacks it.
 fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
     let Plan { git, land, commit, .. } = plan;
     let (head, format) = ObjectId::of_bytes(&land.old.0).ok_or_else(|| refused(Refusal::StaleHead))?;

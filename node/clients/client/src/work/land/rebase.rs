@@ -1,9 +1,10 @@
-//! Rebases a commit on the head of its branch, in a working tree of its own.
+//! Rebases a commit on the head of its branch, for `land --rebase` if the git gate's service does not build the commit.
 //!
-//! A rebase leaves out merge commits, and commits that the branch seems to have. So its result is compared with a true
-//! merge.
+//! A rebase drops merge commits, and commits that the branch seems to contain already, so it can lose changes. To
+//! notice that, this module also makes a true merge, and compares the two results.
 //!
-//! The new commits go into the objects of the source repository. Its refs, its index and its files stay as they are.
+//! The work is done in a temporary repository, the *workplace*. It stores the new commits among the objects of the
+//! source repository, which is the caller's clone. The refs, index and files of that clone stay as they are.
 
 use std::path::Path;
 
@@ -15,11 +16,11 @@ use crate::git::{FETCH_OBJECTS, Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::{Progress, Reporter};
 use crate::{clone, escape, push};
 
-/// Most conflicting files that are named.
+/// Most files that an error message lists.
 const NAMED_MAX: usize = 20;
 
 /// The commit to land: `commit` itself if it needs no rebase, or else the rebased commit. If a rebase would lose what a
-/// merge commit has changed, it is a merge of `commit` into the branch.
+/// merge commit has changed, the result is instead a merge of `commit` into the branch.
 ///
 /// # Errors
 /// [`Failure`] that names the files in conflict, or the files whose changes a rebase would lose.
@@ -40,25 +41,25 @@ pub(super) fn on_branch(
         return Ok(commit.clone());
     }
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let own = workplace(git, folder.path(), [&head, commit], format)?;
+    let scratch = workplace(git, folder.path(), [&head, commit], format)?;
     let onto = head.to_string();
     let from = commit.to_string();
-    let has_merges = !own.run(&["rev-list", "--merges", &format!("{onto}..{from}")])?.is_empty();
+    let has_merges = !scratch.run(&["rev-list", "--merges", &format!("{onto}..{from}")])?.is_empty();
     let result_of = |start: &str, command: &[&str]| {
-        own.run(&["checkout", "-q", "--force", "--detach", start])?;
+        scratch.run(&["checkout", "-q", "--force", "--detach", start])?;
         let verb = if has_merges { "merge" } else { "rebase" };
         let hint = format!("run git {verb} {onto}, resolve the conflicts, and run redlatch land again");
-        own.run(command).map_err(|error| conflict(&own, error, reference, hint))?;
-        Ok::<_, Failure>(own.resolve("HEAD", format)?)
+        scratch.run(command).map_err(|error| conflict(&scratch, error, reference, hint))?;
+        Ok::<_, Failure>(scratch.resolve("HEAD", format)?)
     };
     let message = format!("Merge commit {from} into {reference}");
     let merged = result_of(&onto, &["merge", "-q", "--no-ff", "-m", &message, &from]);
     let rebased = result_of(&from, &["rebase", "-q", &onto]);
-    let lost = match (&merged, &rebased) {
-        (Ok(merged), Ok(rebased)) => changed_files(&own, &[&merged.to_string(), &rebased.to_string()])?,
+    let differing_files = match (&merged, &rebased) {
+        (Ok(merged), Ok(rebased)) => changed_files(&scratch, &[&merged.to_string(), &rebased.to_string()])?,
         _ => None,
     };
-    if has_merges && (merged.is_err() || rebased.is_err() || lost.is_some()) {
+    if has_merges && (merged.is_err() || rebased.is_err() || differing_files.is_some()) {
         let merged = merged?;
         reporter.notice(format!(
             "merged into {head}, because a rebase would lose the work in a merge commit: the commit is now {merged}, \
@@ -66,7 +67,7 @@ pub(super) fn on_branch(
         ));
         return Ok(merged);
     }
-    if let Some(files) = lost {
+    if let Some(files) = differing_files {
         let text = format!(
             "refused: {}: a rebase on {reference} and a merge give different results in {files}",
             Refusal::StaleHead.code()
@@ -76,13 +77,14 @@ pub(super) fn on_branch(
              redlatch land again"
         )));
     }
-    // The merge alone conflicts if later commits change a commit that has landed under another id.
+    // A failed merge is ignored here if the rebase has succeeded. That happens if one of the caller's commits has
+    // already landed under another id, and later commits change the same lines.
     let rebased = rebased?;
     reporter.report(Progress::Rebased(onto, rebased.to_string()));
     Ok(rebased)
 }
 
-/// Fetches the history of a shallow clone, if the clone ends before the two commits meet.
+/// Fetches the whole history of a shallow clone, if the clone lacks the history back to where the two commits meet.
 ///
 /// # Errors
 /// [`Failure`] if the clone's remote does not have that history.
@@ -104,7 +106,8 @@ pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &R
     }
 }
 
-/// Fetches a ref unless the source repository has its commit. No ref of the source changes.
+/// Fetches the objects of `reference`, unless the source repository already has the commit `head`. No ref of the source
+/// repository changes.
 pub(crate) fn fetch(
     git: &Git,
     remote: &str,
@@ -120,25 +123,28 @@ pub(crate) fn fetch(
 }
 
 /// The files that `git diff` lists with these arguments, as a part of a sentence. `None` if there is no file.
-fn changed_files(own: &Git, arguments: &[&str]) -> Result<Option<String>, GitError> {
-    let listed = own.run(&[&["diff", "--name-only", "--ignore-submodules=none", "-z"], arguments].concat())?;
+fn changed_files(scratch: &Git, arguments: &[&str]) -> Result<Option<String>, GitError> {
+    let listed = scratch.run(&[&["diff", "--name-only", "--ignore-submodules=none", "-z"], arguments].concat())?;
     let listed = String::from_utf8_lossy(&listed);
     let files: Vec<String> = listed.split_terminator('\0').map(escape::value).collect();
-    let more = if files.len() > NAMED_MAX { ", and more" } else { "" };
-    Ok((!files.is_empty()).then(|| files[..files.len().min(NAMED_MAX)].join(", ") + more))
+    let ending = if files.len() > NAMED_MAX { ", and more" } else { "" };
+    Ok((!files.is_empty()).then(|| files[..files.len().min(NAMED_MAX)].join(", ") + ending))
 }
 
 /// The failure of a rebase or merge, with the files in conflict if there are any.
-pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String) -> Failure {
-    let Ok(Some(files)) = changed_files(own, &["--diff-filter=U"]) else {
+pub(super) fn conflict(scratch: &Git, error: GitError, reference: &str, hint: String) -> Failure {
+    let Ok(Some(files)) = changed_files(scratch, &["--diff-filter=U"]) else {
         return error.into();
     };
     let text = format!("refused: {}: the commit conflicts with {reference} in {files}", Refusal::StaleHead.code());
     Failure::new(ExitCode::Refused, text).hint(hint)
 }
 
-/// An empty repository in `folder` that has the objects to combine `head` and `commit`. It commits as the committer of
-/// `commit`, at the later time of the two commits. So a repeated command gets the same result, and finds its intent.
+/// Creates an empty repository in `folder`, in which `head` and `commit` can be merged or rebased. It shares the
+/// objects of `source`.
+///
+/// New commits get the committer of `commit`, and the later date of the two commits. So a repeated command builds the
+/// same commit id, and finds the intent of the first command.
 pub(super) fn workplace(
     source: &Git,
     folder: &Path,
@@ -149,16 +155,16 @@ pub(super) fn workplace(
     let committer =
         |field| source.line(&["log", "-1", "--no-show-signature", &format!("--format={field}"), &commit.to_string()]);
     source.fetch_files(&[&format!("{head}...{commit}")])?;
-    let own = Git::init(folder, format)?;
+    let scratch = Git::init(folder, format)?;
     if source.is_shallow() {
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
     }
     let name = committer("%cn")?;
     let email = committer("%ce")?;
-    // A commit from a wrong clock must not pass its date on to all later landings.
+    // Ignore dates in the future. Otherwise a commit from a wrong clock would pass its date on to all later landings.
     let latest = ["log", "-1", "--until=now", "--no-show-signature", "--format=%cI"];
     let date = source.line(&[&latest[..], &[head.to_string().as_str(), commit.to_string().as_str()]].concat())?;
-    Ok(own
+    Ok(scratch
         .with("GIT_OBJECT_DIRECTORY", path("objects")?)
         .with("GIT_AUTHOR_NAME", &name)
         .with("GIT_AUTHOR_EMAIL", &email)

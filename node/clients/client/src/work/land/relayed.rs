@@ -1,4 +1,7 @@
-//! Landings on a forge: the candidate of a pull request, and the wait for the relay.
+//! The parts of `land` that only apply to a repository on a forge, such as GitHub.
+//!
+//! `candidate` finds or builds the commit that lands a pull request. `outcome` waits for the relay after COMMIT,
+//! because on a forge the relay moves the branch, and the client does not push it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,15 +26,16 @@ use crate::node_status;
 use crate::progress::{Progress, Reporter, Step};
 use crate::{escape, push};
 
-/// Pause between two questions about the outcome.
+/// Pause between two polls for the outcome.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Pause between two questions whether a stop has come.
+/// Pause between two checks for a stop.
 const STOP_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause between two questions about the relay's trouble.
+/// Pause between two polls for problems that the relay has reported to the nodes.
 const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The pull request with this number, and the commit that lands it: its head, or a merge commit on the branch. The same
-/// heads give the same merge commit.
+/// Returns the pull request with this number, and the commit that lands it. That commit is the pull request's head if
+/// the branch can be fast-forwarded to it, and otherwise a new merge commit on the branch. Merging the same two heads
+/// again gives the same merge commit.
 ///
 /// # Errors
 /// [`Failure`] if the forge has no such request, or if it conflicts with the branch.
@@ -56,7 +60,8 @@ pub(super) fn candidate(
         }
         Ok::<_, Failure>(head)
     };
-    // A forge makes a link of the number only after its sign.
+    // GitHub and Gitea have `refs/pull`, and GitLab has `refs/merge-requests`. A forge turns the number in the title
+    // into a link only if the number follows that forge's own sign: `#` or `!`.
     let (head, title) = match fetched(&format!("refs/pull/{number}/head"))? {
         Some(head) => (Some(head), format!("Merge pull request #{number}")),
         None => (fetched(&format!("refs/merge-requests/{number}/head"))?, format!("Merge request !{number}")),
@@ -83,20 +88,21 @@ fn merge(git: &Git, title: &str, branch: &Text, base: &ObjectId, head: &ObjectId
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let onto = base.to_string();
     let from = head.to_string();
-    let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
+    let mut scratch = rebase::workplace(git, folder.path(), [base, head], format)?;
     for role in ["AUTHOR", "COMMITTER"] {
         for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost")] {
-            own = own.with(format!("GIT_{role}_{field}"), value);
+            scratch = scratch.with(format!("GIT_{role}_{field}"), value);
         }
     }
-    own.run(&["checkout", "-q", "--detach", &onto])?;
+    scratch.run(&["checkout", "-q", "--detach", &onto])?;
     let hint = format!("merge {branch} into the pull request, resolve the conflicts, and run this command again");
-    own.run(&["merge", "-q", "--no-ff", "-m", title, &from])
-        .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
-    Ok(own.resolve("HEAD", format)?)
+    scratch
+        .run(&["merge", "-q", "--no-ff", "-m", title, &from])
+        .map_err(|error| rebase::conflict(&scratch, error, branch.as_str(), hint))?;
+    Ok(scratch.resolve("HEAD", format)?)
 }
 
-/// Waits until the relay has moved the ref.
+/// Waits until the relay has moved the ref. Returns the journal position of the leaf with the outcome, and the outcome.
 ///
 /// # Errors
 /// [`Failure`] with the relay's reason if it has given up, or if a stop came first.
@@ -122,12 +128,12 @@ pub(super) async fn outcome(
             trouble_checked_at = Monotonic::now();
             let status = node_status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
-            let own = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
+            let repository_drifts = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
             let waiting = "waiting for the relay, which goes on without this command";
             if shown_lines.insert(waiting.to_owned()) {
                 client.reporter().detail(waiting);
             }
-            for line in own.map(|it| format!("the relay reports: {}", escape::line(&it.text))) {
+            for line in repository_drifts.map(|it| format!("the relay reports: {}", escape::line(&it.text))) {
                 if shown_lines.insert(line.clone()) {
                     client.reporter().notice(line);
                 }

@@ -1,4 +1,7 @@
-//! Finds the intent of an earlier attempt, and checks that it is the landing that the command line asks for.
+//! Finds the intent or landing request of an earlier `land` command, so that a repeated command continues it.
+//!
+//! The caller can name the earlier command with `--intent` or `--event-id`, which `earlier` resolves. Without these
+//! options, `open_intent` searches the subject's open intents for the same landing.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
@@ -16,8 +19,9 @@ use crate::client::request::stored_digest;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 
-/// Finds an intent that this subject has frozen for the same plan, and that can still land. A second intent would wait
-/// for the first one, and ask persons again. Also returns the event id of the command that has frozen the intent.
+/// Finds an intent that this subject has frozen for the same plan, and that can still land. Returns the intent's
+/// digest, and the event id of the command that froze it. Continuing that intent is better than freezing a second
+/// intent, which would wait for the first one, and ask persons again.
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
 pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Option<(IntentDigest, EventId)>, Failure> {
@@ -25,7 +29,7 @@ pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Opti
     let mut listed = own_intents(caller).await;
     let commit = plan.commit.to_string();
     listed.retain(|(_, it)| it.change.contains(&commit));
-    // A committed intent has reserved the branch, so no other one can land before it.
+    // Try a committed intent first. It has reserved the branch, so no other intent can land before it.
     listed.sort_by_key(|(_, it)| it.stage != "committed");
     for (digest, _) in listed {
         let leaf = match client.leaf(&IndexKey::Frozen(digest)).await {
@@ -44,8 +48,9 @@ pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Opti
     Ok(None)
 }
 
-/// Whether an earlier command has rebased or merged the change by itself, and its intent is open. The queue would not
-/// continue that intent.
+/// Whether an earlier command has rebased or merged this change locally, outside the queue, and still has an open
+/// intent.
+/// The landing must then stay on the direct route, because the queue would not continue that intent.
 pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &ObjectId) -> bool {
     if !arguments.rebase && arguments.pull_request.is_none() {
         return false;
@@ -53,14 +58,14 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
     for (digest, _) in own_intents(caller).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
         let leaf = caller.client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
         let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
-        let is_same = match &intent.pull_request_optional {
+        let is_same_change = match &intent.pull_request_optional {
             Some(it) => arguments.pull_request == Some(it.number),
             None => intent
                 .contents_optional
                 .and_then(|it| it.rebased_from_optional)
                 .is_some_and(|it| it.0 == commit.bytes()),
         };
-        if is_same && intent.request_optional.is_none() {
+        if is_same_change && intent.request_optional.is_none() {
             return true;
         }
     }
@@ -70,22 +75,24 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
 /// The subject's live intents, as one node lists them.
 async fn own_intents(caller: &Caller) -> Vec<(IntentDigest, v1::LiveIntent)> {
     let Caller { client, signer, .. } = caller;
-    let (listed, _) = client.ask(async |left| client.nodes.all_intents(left).await).await.unwrap_or_default();
-    let own = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
-    own.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
+    let (listed, _) = client.ask(async |time_left| client.nodes.all_intents(time_left).await).await.unwrap_or_default();
+    let of_subject = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
+    of_subject.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
 }
 
-/// Whether an intent in this state of `intent show` can still land. Nodes also list intents whose effect has lapsed.
+/// Whether an intent can still land. `state` is the intent's state as `intent show` prints it. The test is needed
+/// because the nodes' list of live intents also includes intents whose effect has lapsed.
 pub(super) fn can_continue(state: &str, variant: AuthorityVariant) -> bool {
     match state {
-        // A policy needs the receipts that only the first command had.
+        // A policy decides from gate receipts that only the first command had, so a later command cannot continue.
         "undecided" => variant != AuthorityVariant::Policy,
         "authorized" | "prepared" | "committed" | "claimed" => true,
         _ => false,
     }
 }
 
-/// Whether the intent has everything that the plan asks for. Its evidence also has the receipts of named checks.
+/// Whether the intent has everything that the plan asks for. The intent may have more evidence than the plan, because
+/// it also includes the receipts of named checks.
 fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
     intent.payload.land() == Some(&plan.land)
         && intent.waived_checks == plan.waived
@@ -94,16 +101,19 @@ fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
         && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
 }
 
-/// Where a landing continues whose command has a first outcome, or names an intent.
+/// Returns the intent or request that a repeated command continues, and its landing. `None` if the command is new.
+///
+/// `first_outcome` is the journal's reply to the earlier command with the same `--event-id`. `named_intent` is the
+/// value of `--intent`, and is used only if there is no such reply.
 pub(super) async fn earlier(
     client: &Client,
-    first: Option<Submitted>,
-    named: Option<IntentDigest>,
+    first_outcome: Option<Submitted>,
+    named_intent: Option<IntentDigest>,
     branch: &GitRef,
     commit: &ObjectId,
 ) -> Result<Option<(Origin, LandPayload)>, Failure> {
-    let accepted = first.map(|it| it.accepted().map_err(refused)).transpose()?;
-    Ok(Some(match (accepted, named) {
+    let accepted = first_outcome.map(|it| it.accepted().map_err(refused)).transpose()?;
+    Ok(Some(match (accepted, named_intent) {
         (Some(Accepted::Queued(id)), _) => {
             let (_, request) = client.signed_request(id).await?;
             (Origin::Request(id), request.land)

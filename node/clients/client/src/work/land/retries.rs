@@ -1,4 +1,7 @@
-//! Decides whether another attempt follows a failed one. This module reads no clock, and asks no node.
+//! Decides whether `Client::land` makes another attempt after a failed one. This module reads no clock, and asks no
+//! node.
+//!
+//! The usual reason for another attempt is a *lost race*: another landing has moved the branch first.
 
 use std::time::Duration;
 
@@ -7,7 +10,7 @@ use redlatch_types::{EventId, IntentDigest, Refusal};
 use super::Land;
 use crate::failure::{Failure, FailureCause};
 
-/// How often a landing is rebased at most.
+/// Most lost races after which a landing is tried again.
 const RACES_MAX: u32 = 64;
 
 /// The options of one attempt. They take the place of the same fields of [`Land`].
@@ -50,11 +53,11 @@ impl From<Failure> for FailedAttempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Retry {
     Never,
-    /// Another landing or a decline came first.
+    /// Retry after a pause, because another landing, or a person's decline, has come first.
     AfterPause,
-    /// The open intent that the attempt has found has ended.
+    /// Retry with a new intent, because the open intent that the attempt continued has ended.
     WithNewIntent,
-    /// Only if a change to the organism has caused the failure. The nodes can tell.
+    /// Retry only if a change to the organism has caused the failure. The caller must ask the nodes about that.
     IfOrganismChanged,
 }
 
@@ -79,12 +82,13 @@ impl Retries {
         self.options
     }
 
-    /// Takes the time of an attempt from the time limit.
+    /// Subtracts the duration of an attempt from the time limit.
     pub(super) fn spend(&mut self, time: Duration) {
         self.options.wait = self.options.wait.map(|it| it.saturating_sub(time));
     }
 
-    /// The request is withdrawn, so the next attempt is a new landing.
+    /// Makes the next attempt a new landing. This is called after the request was withdrawn because the gate's service
+    /// had stopped.
     pub(super) fn after_service_stop(&mut self) {
         self.options.intent = None;
         self.options.event_id = None;
@@ -97,9 +101,11 @@ impl Retries {
         }
         self.options.event_id = None;
         let failure = &attempt.failure;
-        // A new branch names the head of the branch that it has left. If that head moves, the commit needs no rebase.
+        // The landing of a new branch names the head of the branch from which it forks. If that head moves, the same
+        // commit can be proposed again, so this retry needs no `--rebase`.
         let may_follow = (self.follows_branch || attempt.creates_ref) && self.lost_races < RACES_MAX;
-        // The first decline in a repository refuses its open landings.
+        // When persons decline work in a repository for the first time, the journal refuses the other open landings of
+        // that repository with `WrongVariant`. Such a landing is proposed once more.
         let is_first_decline = self.lost_races == 0 && failure.refusal == Some(Refusal::WrongVariant);
         if (may_follow && self.has_lost_a_race(failure)) || is_first_decline {
             self.lost_races += 1;
@@ -112,7 +118,8 @@ impl Retries {
         Retry::IfOrganismChanged
     }
 
-    /// Whether a landing has failed only because another one came first. A drift that repeats was no race.
+    /// Whether a landing has failed only because another one came first. A single drift may come from a race, but the
+    /// second drift in a row does not count as one. Records the drift for the next call.
     fn has_lost_a_race(&mut self, failure: &Failure) -> bool {
         use FailureCause::{BranchMoved, Drift, LandingUnreported};
         let is_drift = failure.cause == Some(Drift);

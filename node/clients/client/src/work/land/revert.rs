@@ -1,4 +1,7 @@
-//! Makes the commit that reverts a landing, for a rollback that later landings have prevented.
+//! Makes the commit that reverts a landing.
+//!
+//! A stop can order the rollback of a landing, but the rollback fails if later landings have moved the branch further.
+//! The change must then be undone by a new commit, which lands like any other commit.
 
 use redlatch_journal::IndexKey;
 use redlatch_types::event::Event;
@@ -13,7 +16,7 @@ use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::already_contained;
 use crate::push;
 
-/// The commits before and after a landing, and the present head of its branch.
+/// The landing to revert. It has moved its branch from `old` to `new`, and the branch is now at `head`.
 struct Reverted<'a> {
     old: &'a ObjectId,
     new: &'a ObjectId,
@@ -36,22 +39,23 @@ impl Client {
         };
         let landing = landing.ok_or_else(|| Failure::usage(format!("intent {intent} is no landing")))?;
         let reference = landing.resource.reference.as_str();
-        let created = || Failure::usage(format!("intent {intent} has created {reference}, so no commit reverts it"));
-        let (old, format) = ObjectId::of_bytes(&landing.old.0).ok_or_else(created)?;
-        let (new, _) = ObjectId::of_bytes(&landing.new.0).ok_or_else(created)?;
+        let created_the_branch =
+            || Failure::usage(format!("intent {intent} has created {reference}, so no commit reverts it"));
+        let (old, format) = ObjectId::of_bytes(&landing.old.0).ok_or_else(created_the_branch)?;
+        let (new, _) = ObjectId::of_bytes(&landing.new.0).ok_or_else(created_the_branch)?;
 
         let git = Git::in_folder(&request.source).with_lazy_fetch();
         git.named_commit("HEAD").map_err(no_source)?;
         let repository = Some(&landing.resource.repository);
         let remote = Remote::find(client, (&signer, &in_force), &git, repository, &request.repo)?;
-        let absent = || {
+        let not_on_branch = || {
             Failure::usage(format!("{reference} does not have the commit of intent {intent}"))
                 .hint("redlatch red show names the landings whose rollback has failed")
         };
-        let head = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(absent)?;
+        let head = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(not_on_branch)?;
         rebase::fetch(&git, &remote.address, reference, &head, format)?;
         if !git.is_ancestor(&new, &head).unwrap_or(false) {
-            return Err(absent());
+            return Err(not_on_branch());
         }
         let reverted = Reverted { old: &old, new: &new, head: &head, format };
         let commit = reverted.commit(&git, signer.subject.subject_id.as_str(), intent, reference)?;
@@ -61,7 +65,7 @@ impl Client {
             reference: reference.to_owned(),
             commit: commit.to_string(),
             rebase: true,
-            // A reset takes the agent's right to land alone.
+            // Ask persons, because the reset of a stop takes away the agent's right to land alone.
             ask: true,
             ..request
         })
@@ -69,30 +73,33 @@ impl Client {
 }
 
 impl Reverted<'_> {
-    /// One commit on the head that takes back all commits of the landing.
+    /// Makes one commit on top of the head that undoes all commits of the landing.
     fn commit(&self, source: &Git, author: &str, intent: IntentDigest, reference: &str) -> Result<ObjectId, Failure> {
         let Reverted { old, new, head, format } = *self;
         let folder = tempfile::tempdir().map_err(GitError::Start)?;
-        let mut own = rebase::workplace(source, folder.path(), [head, old], format)?;
+        let mut scratch = rebase::workplace(source, folder.path(), [head, old], format)?;
         for role in ["AUTHOR", "COMMITTER"] {
-            own = own.with(format!("GIT_{role}_NAME"), author);
-            own = own.with(format!("GIT_{role}_EMAIL"), format!("{author}@redlatch.invalid"));
+            scratch = scratch.with(format!("GIT_{role}_NAME"), author);
+            scratch = scratch.with(format!("GIT_{role}_EMAIL"), format!("{author}@redlatch.invalid"));
         }
         // Squash the landing into one commit, so that one revert undoes all of it.
-        let whole = own.line(&["commit-tree", "-m", "landing", "-p", &old.to_string(), &format!("{new}^{{tree}}")])?;
-        own.run(&["checkout", "-q", "--force", "--detach", &head.to_string()])?;
+        let squashed =
+            scratch.line(&["commit-tree", "-m", "landing", "-p", &old.to_string(), &format!("{new}^{{tree}}")])?;
+        scratch.run(&["checkout", "-q", "--force", "--detach", &head.to_string()])?;
         let hint = format!(
             "pull the branch, run git diff --binary {new} {old} | git apply --3way, resolve the conflicts, commit, and \
              run redlatch land --ask"
         );
-        own.run(&["revert", "--no-commit", &whole]).map_err(|error| rebase::conflict(&own, error, reference, hint))?;
-        if own.run(&["diff-index", "--cached", "--name-only", "HEAD"])?.is_empty() {
+        scratch
+            .run(&["revert", "--no-commit", &squashed])
+            .map_err(|error| rebase::conflict(&scratch, error, reference, hint))?;
+        if scratch.run(&["diff-index", "--cached", "--name-only", "HEAD"])?.is_empty() {
             let hint = "if redlatch red show still offers the revert, the next landing that persons approve closes it";
             return Err(already_contained().hint(hint));
         }
-        let subject = own.line(&["log", "-1", "--no-show-signature", "--format=%s", &new.to_string()])?;
+        let subject = scratch.line(&["log", "-1", "--no-show-signature", "--format=%s", &new.to_string()])?;
         let message = format!("Revert \"{subject}\"\n\nThis reverts {old}..{new}, the landing of intent {intent}.");
-        own.run(&["commit", "-q", "-m", &message])?;
-        Ok(own.resolve("HEAD", format)?)
+        scratch.run(&["commit", "-q", "-m", &message])?;
+        Ok(scratch.resolve("HEAD", format)?)
     }
 }

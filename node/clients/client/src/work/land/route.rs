@@ -1,4 +1,6 @@
-//! Chooses who carries a landing: the service of its gate, or this process.
+//! Chooses who *carries* a landing, that is, who gets the commit checked and decided, and then moves the branch.
+//!
+//! On the queued route, the git gate's service carries the landing. On the direct route, this process does.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
@@ -48,7 +50,8 @@ pub(super) enum AllowedRoutes {
     Direct,
 }
 
-/// The gate whose service can carry the landing. An open request for the same commit keeps the landing in the queue.
+/// Returns the gate whose service can carry the landing, or `None` if the landing must take the direct route. If the
+/// subject has an open request for the same commit, the gate is returned even while its service is not running.
 ///
 /// # Errors
 /// [`Failure`] if the landing needs the queue, and cannot use it.
@@ -80,7 +83,8 @@ pub(super) async fn carrier(
     };
     let started = Monotonic::now();
     loop {
-        let listing = client.clone().listing(branch.repository.as_str(), false).await?;
+        let is_carrying = false;
+        let listing = client.clone().listing(branch.repository.as_str(), is_carrying).await?;
         let has_open_request = listing
             .entries
             .iter()

@@ -1,4 +1,6 @@
-//! Sends the candidate to the gated repository. Both routes begin with this step.
+//! Sends the candidate to the gated repository. The queued and the direct route both begin with this step.
+//!
+//! The commit and its evidence are pushed to refs of their own, so the branch does not move yet.
 
 use redlatch_gate::push::EVIDENCE;
 
@@ -21,8 +23,8 @@ pub(super) fn announce_new_ref(client: &Client, plan: &Plan<'_>) {
     }
 }
 
-/// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
-/// forward.
+/// Sends the commit, its evidence and its Git LFS content to the gated repository. If `is_new` is set, this also checks
+/// that the landing moves the branch forward.
 pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
     let Caller { client, signer, .. } = caller;
     let scope = client.rosters().scope();
@@ -33,7 +35,7 @@ pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> 
         if is_new {
             branch::check_moves_forward(plan)?;
         }
-        // The forge has the files of a pull request already.
+        // The result says whether LFS content may need an upload. The forge already has the content of a pull request.
         Ok::<_, Failure>(plan.pull_request.is_none() && lfs::may_add_content(plan)?)
     };
     let (pushed, may_add_lfs) = together(|| push_candidate(plan, (signer, scope)), inspect);

@@ -1,4 +1,8 @@
-//! Resolves the caller's arguments once, and makes the candidate and the plan of each attempt.
+//! Turns the arguments of `land` into a plan, in three stages.
+//!
+//! The `Target` is resolved once: it has the repository, the branch and the commit that the caller means. Each attempt
+//! then makes a `Candidate`, which is that commit after any local rebase or merge. Last, the attempt makes a `Plan`,
+//! which adds the current state of the journal and of the branch.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +30,7 @@ pub(super) struct Target<'a> {
     was_shallow: bool,
     remote: Remote,
     branch: GitRef,
-    /// The head of the branch, if the search for the branch has shown it.
+    /// The head of the branch, if the caller named no branch and `git ls-remote` listed the head during the search.
     listed_head: Option<Vec<u8>>,
     /// The commit that the caller has named.
     commit: ObjectId,
@@ -40,14 +44,15 @@ pub(super) struct Candidate {
     pull_request: Option<PullRequestV1>,
     /// The gate whose service can carry the landing.
     carrier: Option<SubjectId>,
-    /// Whether that service builds the commit that lands.
+    /// Whether the gate's service builds the commit that lands, so that this process does not rebase or merge.
     is_built: bool,
     /// Whether this is the first attempt. After it, the target's listed head is stale.
     is_first: bool,
 }
 
 impl<'a> Target<'a> {
-    /// Fills in what the clone says. A name such as HEAD becomes an id, because it may mean another commit later.
+    /// Resolves the arguments, and takes the missing ones from the source repository. A name such as HEAD is turned
+    /// into a commit id, because the name may mean another commit later.
     pub(super) fn resolve(caller: &Caller, arguments: &'a Land) -> Result<Target<'a>, Failure> {
         let Caller { client, signer, rules } = caller;
         let git = Git::in_folder(&arguments.source).with_lazy_fetch();
@@ -61,14 +66,15 @@ impl<'a> Target<'a> {
                 return Ok((remote, arguments.reference.clone(), None));
             }
             let protection = rules.constitution.protection_of(&remote.name);
+            // Use the upstream of the current branch only if it is protected, and never for a pull request.
             let followed = followed.filter(|it| arguments.pull_request.is_none() && protection.covers(it));
             let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, followed)?;
             Ok((remote, reference, listed_head))
         };
-        let (found, (named, was_shallow)) =
+        let (found_branch, (named_commit, was_shallow)) =
             together(find_branch, || (git.named_commit(&arguments.commit), git.is_shallow()));
-        let (commit, format) = named.map_err(no_source)?;
-        let (remote, reference, listed_head) = found?;
+        let (commit, format) = named_commit.map_err(no_source)?;
+        let (remote, reference, listed_head) = found_branch?;
         let needs_exact_commit =
             !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some();
         if arguments.rebase && needs_exact_commit {
@@ -170,7 +176,8 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// A repeat is the same request if branch, commit and mission are the same, whatever names the user gave for them.
+    /// The digest by which a repeated command is recognised as the same request. It covers the resolved branch, commit
+    /// and mission, so it does not depend on how the user has spelled them.
     fn request_digest(&self, commit: &ObjectId) -> Digest {
         let mut content = [self.branch.to_canonical(), commit.bytes().to_vec()].concat();
         content.extend(self.arguments.mission.iter().flat_map(|it| it.0.to_be_bytes()));
@@ -178,7 +185,8 @@ impl<'a> Target<'a> {
     }
 }
 
-/// The failure of the first call of git in the source repository.
+/// Converts an error of the first git call in the source repository. If the error has no hint, this adds the hint that
+/// the folder must be a git repository.
 pub(super) fn no_source(error: GitError) -> Failure {
     let failure = Failure::from(error);
     match failure.hint {

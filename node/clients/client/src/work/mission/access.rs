@@ -1,4 +1,10 @@
-//! What the programs of a step may reach and spend: its part of a brief, and its words for the person who confirms.
+//! The access terms of a mission's step: which hosts its programs may reach, and whether the budget limits their calls.
+//! This module reads those terms from the brief, and describes them for the person who confirms the mission.
+//!
+//! The *services* of a step are its workers, reviewers and panel members. Each service runs a program, such as a coding
+//! agent. The *crew* is the list of running services, each with an announcement of what it does. A service
+//! is *confined* if its program reaches only confirmed hosts, and *priced* if its calls to the provider count against
+//! the budget.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +21,8 @@ use crate::failure::Failure;
 use crate::progress::Reporter;
 
 impl StepFile {
-    /// Completes terms that have their parties. A renewal keeps what the `proposed` step says about the services.
+    /// Sets the access in `terms`, which must already list the step's services. When a mission is renewed, `proposed`
+    /// is the step as it was first proposed, and its lists of confined and priced services are kept.
     pub(super) fn add_access(
         &self,
         terms: &mut StepTermsV1,
@@ -38,7 +45,8 @@ impl StepFile {
             }
             Defaults::Announced(..) | Defaults::Proposed(_) => {}
         }
-        // Equal shares for the attempts would leave nothing for measured calls.
+        // With priced services, an attempt reserves only the `cost` that the brief sets. The usual default, an equal
+        // share of the budget for each attempt, would leave nothing for the calls of those services.
         if !terms.access.priced.is_empty()
             && let Some(work) = &mut terms.work_optional
         {
@@ -53,39 +61,45 @@ fn services(terms: &StepTermsV1) -> BTreeSet<&SubjectId> {
     of_work.chain(terms.panel_optional.iter().flat_map(|it| it.members.iter().chain([&it.chair]))).collect()
 }
 
-/// The services of a step for whose announcement `holds` is true.
-fn announcing(terms: &StepTermsV1, crew: &[v1::CrewMember], holds: fn(&v1::Announcement) -> bool) -> Vec<SubjectId> {
-    let members = crew.iter().filter(|it| it.announcement.as_ref().is_some_and(holds));
+/// The services of a step that are in the crew with an announcement that satisfies `predicate`.
+fn announcing(
+    terms: &StepTermsV1,
+    crew: &[v1::CrewMember],
+    predicate: fn(&v1::Announcement) -> bool,
+) -> Vec<SubjectId> {
+    let members = crew.iter().filter(|it| it.announcement.as_ref().is_some_and(predicate));
     services(terms).into_iter().filter(|id| members.clone().any(|it| it.name == id.as_str())).cloned().collect()
 }
 
-/// The services of a step that are not `listed`.
-fn others(terms: &StepTermsV1, listed: &[SubjectId]) -> String {
+/// The names of the step's services that are not in `listed`, joined into one text.
+fn services_except(terms: &StepTermsV1, listed: &[SubjectId]) -> String {
     join(services(terms).into_iter().filter(|it| !listed.contains(it)))
 }
 
-/// The services whose calls to a provider no budget limits. Empty if the step has no provider.
+/// The names of the step's services that are not priced, so that the budget does not limit their calls to a provider.
+/// Empty if the step has no provider.
 fn unpriced(terms: &StepTermsV1) -> String {
     let has_provider = terms.work_optional.iter().any(|it| !it.hosts.is_empty())
         || terms.panel_optional.iter().any(|it| !it.hosts.is_empty());
-    if has_provider { others(terms, &terms.access.priced) } else { String::new() }
+    if has_provider { services_except(terms, &terms.access.priced) } else { String::new() }
 }
 
-/// What a person must know before they confirm the step.
+/// The step's access as rows of label and text, for the person who confirms the step. Empty rows are left out.
 pub(super) fn rows(terms: &StepTermsV1) -> impl Iterator<Item = (&'static str, String)> {
     let access = &terms.access;
     let fetches = if access.has_fetch_tools { "the providers may fetch from any host" } else { "" };
     let rows = [
         ("other hosts", join(&as_typed(&access.hosts))),
         ("fetch tools", fetches.to_owned()),
-        ("may reach any host", others(terms, &access.confined)),
+        ("may reach any host", services_except(terms, &access.confined)),
         ("within the budget", join(&access.priced)),
         ("outside the budget", unpriced(terms)),
     ];
     rows.into_iter().filter(|(_, it)| !it.is_empty())
 }
 
-/// Refuses a brief whose first call would stall, and warns if the budget does not limit a provider's calls.
+/// Refuses a brief that has a priced service but no budget, because the service's first call would stall. Warns if the
+/// budget does not limit the calls of some service to its provider.
 pub(super) fn check_budget(brief: &BriefV1, reporter: &Reporter) -> Result<(), Failure> {
     if let Some(service) = brief.steps.iter().find_map(|it| it.terms.access.priced.first())
         && brief.budget == 0

@@ -1,4 +1,8 @@
-//! What the agent of a mission can do.
+//! The acts with which an agent moves its mission on, as the caller describes them. The parent module signs and sends
+//! them.
+//!
+//! A *branch* is an extra step for something unforeseen, and not a git branch. The *contract* of a step or branch says
+//! how it is proven. The contract's *verifier* is the runner or person who checks the agent's claim.
 
 use std::path::PathBuf;
 
@@ -28,7 +32,8 @@ pub enum Act {
     Complete(Vec<String>),
     /// Cancel a mission that persons have not confirmed yet.
     CancelDraft,
-    /// End the mission as failed after its cleanup, for this reason. Over a blocking branch, this asks a founder.
+    /// End the mission as failed after its cleanup, for this reason. If a branch blocks the work, a founder is asked to
+    /// agree first.
     GiveUp(String),
     /// Keep a work note. It changes nothing else.
     Note(String),
@@ -51,7 +56,7 @@ pub struct Delegation {
     pub attempts: Option<u64>,
 }
 
-/// What the verifier of the current contract will find.
+/// The agent's claim that the current step or branch is done. It states what the verifier will find.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Claim {
     /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
@@ -70,15 +75,15 @@ pub struct Claim {
 /// Something that the work did not foresee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Branch {
-    /// Short name of the cause. An open branch with the same cause is joined.
+    /// Short name of the cause. If an open branch has the same cause, the report joins that branch.
     pub cause: Name,
-    /// What it is about.
+    /// The kind of problem or request.
     pub kind: BranchKind,
-    /// The work goes on meanwhile.
+    /// Whether the work goes on while the branch is open. Otherwise the branch blocks the work.
     pub parallel: bool,
-    /// How much to add to the budget. Only for the kind spending.
+    /// How much to add to the budget. Only for a branch of the kind `spending`.
     pub amount: u64,
-    /// What ends the branch.
+    /// The proof that ends the branch.
     pub contract: ContractOptions,
 }
 
@@ -101,7 +106,8 @@ impl Act {
         }
     }
 
-    /// What the act asks for.
+    /// The command and arguments of the act. Their digest shows whether a repeat with the same event id asks for the
+    /// same thing. `unless` leaves out a value that equals its last argument, the default.
     pub fn content(&self, mission: MissionNumber) -> Content {
         let of = |command| Content::of(command).text("mission", mission.id());
         match self {

@@ -7,6 +7,10 @@
 //! [[steps]]
 //! command = "make test"
 //! ```
+//!
+//! `mission new` calls this module. Each step becomes a *contract*, which says how the step is proven: its *method* is
+//! one of `command`, `land`, `read` and `judge`, and its *target* is the value of that key. The step's *place* is the
+//! repository or host of the target, and its *verifiers* are the runners that may prove it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,7 +32,7 @@ use crate::failure::Failure;
 use crate::git::full_ref;
 use crate::services::attest;
 
-/// How long a readiness record holds, if the file does not say it.
+/// For how many days a readiness record is valid, unless the file sets `readiness.days`.
 const READY_DAYS: u64 = 7;
 /// Maximum size of the file, with its comments.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -51,7 +55,7 @@ pub(super) struct BriefFile {
     places: Vec<String>,
     /// The mission that this one replaces, such as `m7`.
     supersedes: Option<String>,
-    /// The steps. Each has one of `command`, `land`, `read` and `judge`, which says how it is proven, or has `work`.
+    /// The steps. Each step has `work`, or says how it is proven with one of `command`, `land`, `read` and `judge`.
     steps: Vec<StepFile>,
     /// What the agent found out before the confirmation.
     readiness: ReadinessFile,
@@ -79,8 +83,8 @@ pub(super) struct StepFile {
     place: Option<String>,
     /// The runners that may verify the step. Default: all runners of the place.
     verifiers: Vec<String>,
-    /// The task for a worker. Without `land`, the result lands on the repository's default branch; on `main`, with a
-    /// warning, if the client cannot read that.
+    /// The task for a worker. Without `land`, the result lands on the repository's default branch. If the client cannot
+    /// find out which branch that is, it warns and uses `main`.
     pub(super) work: Option<String>,
     /// The first worker, then its fallbacks. Default: up to 8 ready workers of the repository, by priority.
     pub(super) workers: Vec<String>,
@@ -89,7 +93,7 @@ pub(super) struct StepFile {
     /// The capabilities that the service in each seat must have. A plain list is short for those of the worker.
     #[serde(deserialize_with = "seats::read_needs")]
     pub(super) needs: ByRole<Vec<String>>,
-    /// What the service in each seat is told.
+    /// The instruction for the service in each seat.
     pub(super) instructions: ByRole<String>,
     /// A command that prepares the worker's checkout. Default: the worker gets what the check's setup installs.
     pub(super) setup: Option<String>,
@@ -102,7 +106,7 @@ pub(super) struct StepFile {
     pub(super) cost: Option<u64>,
     /// Seconds for each program. Default: 1800.
     pub(super) time_limit: Option<u64>,
-    /// Seconds before the journal calls a founder. For any step after readiness.
+    /// Seconds before the journal calls a founder. Any step after the readiness steps can have a deadline.
     pub(super) deadline: Option<u64>,
     /// 2 to 8 workers or reviewers that answer first. A plain name is short for a table with that name.
     #[serde(deserialize_with = "seats::read_panel")]
@@ -121,7 +125,7 @@ pub(super) struct StepFile {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct ReadinessFile {
-    /// Tools that are there.
+    /// Tools that are available.
     tools: Vec<String>,
     /// Access that works.
     access: Vec<String>,
@@ -129,9 +133,9 @@ struct ReadinessFile {
     cost: u64,
     /// What the agent does if a tool or an access fails.
     fallbacks: Vec<String>,
-    /// What only a person can consent to. The confirmation consents to it.
+    /// What only a person can consent to. By confirming the mission, the person consents.
     consents: Vec<String>,
-    /// For how many days this holds. The mission must open in that time. Default: 7.
+    /// For how many days these findings are valid. The mission must open in that time. Default: 7.
     days: Option<u64>,
 }
 
@@ -196,7 +200,8 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 }
 
 impl BriefFile {
-    /// Fills in `land` for each step with work and no method. `default_branch` is called once for each place.
+    /// Returns a copy in which each step that has `work` but no method lands on the default branch of its place.
+    /// `default_branch` is called once for each place.
     pub(super) fn with_branches(&self, default_branch: impl Fn(Option<&str>) -> String) -> BriefFile {
         let mut file = self.clone();
         let mut branches = BTreeMap::new();
@@ -211,7 +216,7 @@ impl BriefFile {
         file
     }
 
-    /// Refuses a branch or pattern that can never match.
+    /// Refuses a git branch in `land`, or a pattern in `paths`, that is spelled so that it can never match.
     pub(super) fn check_spelling(&self) -> Result<(), Failure> {
         self.steps.iter().zip(1..).try_for_each(|(step, number): (_, u64)| {
             form::check_spelling(step.land.as_deref(), step.paths.as_deref().unwrap_or_default())
@@ -224,18 +229,19 @@ impl BriefFile {
         self.steps.iter().any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
     }
 
-    /// The default cost of an attempt: an equal share of the budget that the named costs leave.
+    /// The default cost of an attempt. Steps with their own `cost` are subtracted from the budget first. The rest is
+    /// divided equally among the attempts of the other steps with `work`.
     fn cost(&self) -> u64 {
-        let mut left = self.budget;
+        let mut remaining_budget = self.budget;
         let mut shares = 0u64;
         for step in self.steps.iter().filter(|it| it.work.is_some()) {
             let attempts = step.attempts.unwrap_or(terms::ATTEMPTS);
             match step.cost {
-                Some(cost) => left = left.saturating_sub(cost.saturating_mul(attempts)),
+                Some(cost) => remaining_budget = remaining_budget.saturating_sub(cost.saturating_mul(attempts)),
                 None => shares = shares.saturating_add(attempts),
             }
         }
-        left / shares.max(1)
+        remaining_budget / shares.max(1)
     }
 
     /// The complete brief.
@@ -255,12 +261,12 @@ impl BriefFile {
             steps.push(contract.map_err(|failure| Failure { text: format!("{name}: {}", failure.text), ..failure })?);
         }
         let goal = text("goal", &self.goal)?;
-        let added = acceptance(&goal, &steps);
-        let unit = match added {
+        let added_acceptance = acceptance(&goal, &steps);
+        let unit = match added_acceptance {
             Some(_) => "entries with the added acceptance step",
             None => "entries",
         };
-        steps.extend(added);
+        steps.extend(added_acceptance);
         limits::check("steps", steps.len() as u64, unit, MISSION_STEPS_MAX as u64)?;
         steps.sort_by_key(|it| it.phase);
         let mut places = names::<Name>("places", &self.places)?;
@@ -283,7 +289,7 @@ impl BriefFile {
         Ok(brief)
     }
 
-    /// The readiness record. Its expiry counts from 0, so the caller adds the state time.
+    /// The readiness record. Its `expires_at` is still a duration, to which the caller must add the state time.
     pub(super) fn readiness(&self) -> Result<ReadinessV1, Failure> {
         let file = &self.readiness;
         let days = file.days.unwrap_or(READY_DAYS);
@@ -298,10 +304,12 @@ impl BriefFile {
     }
 }
 
-/// Refuses a step that is incomplete, or that can never be proven. Names the key of the file, because the record has other names.
+/// Refuses a step that is incomplete, or that can never be proven. The error names the key as it is written in the
+/// file, because the fields of the record have different names.
 fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
     let places = Vec::from_iter(terms::hosts(&step).chain([&step.place]).cloned());
     let Err(missing) = step.check(&places) else {
+        // The step is complete, so only its target remains to be checked.
         match step.method {
             ProofMethod::Command => attest::check_passable(step.target.as_str())?,
             ProofMethod::Landing => form::check_landing(step.target.as_str())?,
@@ -331,7 +339,7 @@ fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failu
     }))
 }
 
-/// The key of a step that names its method and target.
+/// The key that selects this method in a step of the file. The key's value is the target.
 fn key(method: ProofMethod) -> &'static str {
     match method {
         ProofMethod::Command => "command",
@@ -341,7 +349,8 @@ fn key(method: ProofMethod) -> &'static str {
     }
 }
 
-/// The default acceptance: a person judges whether the goal is reached.
+/// The default acceptance step, in which a person judges whether the goal is reached. `None` if the brief has its own
+/// acceptance step, or has no step in the phase `work`.
 fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
     if steps.iter().any(|it| it.phase == StepPhase::Acceptance) {
         return None;
@@ -443,7 +452,8 @@ pub(super) fn url_host(target: &str) -> Option<String> {
     Some(host.to_ascii_lowercase())
 }
 
-/// All enrolled runners that may use the place. A host has no runners of its own, so every runner may read it.
+/// All enrolled runners that may use the place. A place that is in no subject's scopes is taken for a host, and every
+/// runner may read from a host.
 pub(crate) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
     let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
     let is_repository = subjects.iter().any(|it| it.scopes.contains(place));
@@ -458,13 +468,14 @@ fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
     list
 }
 
-/// A text of a file. Line breaks become blanks, because records have none.
+/// Converts a value to a text for a record. Line breaks become spaces, because records cannot contain line breaks.
 pub(crate) fn text<const MAX: usize>(field: &str, value: &str) -> Result<BoundedText<MAX>, Failure> {
     let one_line = value.trim().replace("\r\n", " ").replace('\n', " ");
     limits::bounded(field, &one_line)
 }
 
-/// A text that a runner executes or compares. Joined lines would have another meaning.
+/// Converts a value that a runner executes or compares. Refuses several lines, because joining them would change the
+/// meaning.
 pub(crate) fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
     if value.trim().contains('\n') {
         let failure = Failure::usage(format!("{field} must be one line"));

@@ -1,4 +1,8 @@
-//! An end without success, in words: what it waits for, and what a founder has waived.
+//! The texts about a mission that ends without success.
+//!
+//! Such a mission does no more work, but stays *closing* until its *cleanup* is done: its reset steps are proven, and
+//! its workers have removed their checkouts and processes. A founder can waive the cleanup, and so end the mission at
+//! once.
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
@@ -10,7 +14,7 @@ use super::hints::join;
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// Names the reset steps and the workers.
+/// Lists the reset steps and the workers of a cleanup, in words.
 pub(super) fn cleanup_words(cleanup: &CleanupV1) -> String {
     let steps = cleanup.steps.iter().map(|it| format!("reset step {}", it.saturating_add(1)));
     join(&Vec::from_iter(steps.chain(cleanup.workers.iter().map(|it| format!("the checkouts and processes of {it}")))))
@@ -27,7 +31,8 @@ pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String>
     ))
 }
 
-/// Adds to the note of an event that the cleanup is pending or waived, or that the mission resets nothing.
+/// The note to show for an event. It is the event's `reason`, plus a remark if the cleanup is pending, if a founder has
+/// waived the cleanup, or if the mission resets nothing.
 pub(super) fn note(change: &MissionChange, reason: String) -> String {
     let note = match change {
         MissionChange::Closing(outcome, _) => {
@@ -44,7 +49,9 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
     note
 }
 
-/// The result of the command with this event, which was to end a mission: the outcome, `closing` or `asked`.
+/// Finds out what a command to end a mission has achieved. `head` is the number of the command's event.
+///
+/// Returns the mission's outcome if it has ended, `asked` if a founder must agree first, and otherwise `closing`.
 pub(super) async fn result(client: &Client, number: MissionNumber, head: u64) -> Result<&'static str, Failure> {
     client.restart_deadline();
     let Ok((_, leaf)) = client.leaf(&IndexKey::Mission(number, head)).await else {

@@ -1,11 +1,12 @@
-//! Writes a record for people about each mission that has ended.
+//! `mission export`: writes a record for people about each mission that has ended.
 //!
 //! ```text
 //!   journal: ends 1, 2, … ─▶ proven events ─▶ m7.md, missions.jsonl ─▶ operator confirms the number of records
 //! ```
 //!
-//! Missions count in the order of their ends. So the folder needs only a number to continue, and the journal needs only
-//! a number to know which missions have a record.
+//! The journal numbers the missions in the order in which they end. This *end number* is not the mission's own number.
+//! Records are written in that order, so a single count tells the next export where to continue, and tells the journal
+//! which missions have a record.
 
 mod folder;
 mod markdown;
@@ -53,7 +54,7 @@ impl Client {
     }
 }
 
-/// The record of the mission that ended as this number.
+/// The record of the mission with this end number.
 async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport, Failure> {
     let events = fetch_ended(client, end_number).await?;
     let first = events.first().ok_or_else(|| refused(Refusal::UnknownMission))?;
@@ -62,7 +63,8 @@ async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport,
     Ok(report(first.mission, &brief, &events, None, end_number, fetch_received(client, None, &events).await?, &rules))
 }
 
-/// Tells the journal that this many missions have a record, unless it knows that. Returns the number that it knows.
+/// Tells the journal that this many missions have a record, unless the journal's count is already as high. Only an
+/// operator may raise the count. Returns the journal's count afterwards.
 async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, Failure> {
     let is_operator = signer.subject.actor_kind == ActorKind::Operator;
     let attempt = Attempt { client, signer, request: Request::unrepeatable(), first: None };
@@ -75,6 +77,8 @@ async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, F
             client.reporter().notice("an operator must run this command too: until then the records count as pending");
             return Ok(recorded);
         }
+        // This act is about no single mission, so the mission number is 0, and the old count takes the place of the
+        // head.
         let act = |_| MissionActV1::Record(records);
         let submitted = attempt.send(&attempt.request, MissionNumber(0), recorded, act);
         match submitted.await?.accepted() {

@@ -1,12 +1,16 @@
-//! What is known about a mission: its state as one node shows it, and its texts from the journal.
+//! Fetches what is known about a mission: its state as one node reports it, and its texts from the journal. The state
+//! has only digests of the texts, so the commands that show or use a text begin here.
 //!
 //! ```text
 //!   nodes:   state of the live mission: position, digests, branches, budget ─┐
 //!   journal: events 1, 2, … with the signed commands, which have the texts ──┴─ same digests? ─▶ MissionFacts
 //! ```
 //!
-//! A receipt proves the brief. The other texts must have the digests in the state. A person's answer signs these
-//! digests, so the journal refuses it if the person has seen other texts.
+//! A mission's events are numbered from 1, and `head` is such a number. An event or text is *proven* if it comes with a
+//! valid journal receipt, and *unproven* if it is only one node's word.
+//!
+//! The brief is always proven. The other texts must match the digests in the state. A person's answer signs these
+//! digests, so the journal refuses the answer if the person has seen different texts.
 
 use std::slice;
 
@@ -31,7 +35,8 @@ use super::{COMMIT_NOTE, commit_value, hints, runs};
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// How many events are read at the same time. One after the other would take too long for a mission with thousands.
+/// How many events are read at the same time. Reading them one by one would take too long for a mission with thousands
+/// of events.
 const EVENTS_PER_READ: usize = 32;
 
 /// A live mission.
@@ -46,20 +51,20 @@ pub struct MissionFacts {
     pub brief: BriefV1,
     /// All events, in their order.
     pub events: Vec<MissionEventV1>,
-    /// The proven carry-forward of an earlier mission, after the name of that mission.
+    /// The proven notes that an earlier mission has left for this one (its carry-forward), in the form `m7: notes`.
     pub received: Option<String>,
 }
 
 /// The latest candidate of each release, unproven.
 pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
-    let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
+    let answer = client.ask(async |time_left| client.nodes.evidence(request, time_left).await).await?;
     answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(|fault| unreadable(&fault))).collect()
 }
 
-/// The live missions, or only this one, and how many missions have ended.
-pub(crate) async fn fetch_live(client: &Client, one: Option<MissionNumber>) -> Result<v1::MissionsResponse, Failure> {
-    let listed = client.ask(async |left| client.nodes.missions(one, left).await);
+/// Lists the live missions, or only the mission `only`. The answer also says how many missions have ended.
+pub(crate) async fn fetch_live(client: &Client, only: Option<MissionNumber>) -> Result<v1::MissionsResponse, Failure> {
+    let listed = client.ask(async |time_left| client.nodes.missions(only, time_left).await);
     Ok(listed.await?)
 }
 
@@ -119,10 +124,11 @@ impl MissionFacts {
         }
         let brief = fetch_brief(client, number).await?;
         if brief.digest() != state.scope.scope_digest {
-            return Err(other_text("brief"));
+            return Err(text_mismatch("brief"));
         }
         if matches!(summary.next.as_str(), "judge" | "unready") {
-            // A person decides by these texts, and the state has no digest of them.
+            // A person is about to decide from the findings, and the state has no digest of them. So fetch their events
+            // again, with receipts.
             let heads = runs::finding_heads(&state, &events);
             for event in events.iter_mut().filter(|it| heads.contains(&it.head)) {
                 *event = fetch_proven(client, number, event.head).await?;
@@ -154,14 +160,14 @@ impl MissionFacts {
             None => self.state.current_step().and_then(|step| self.brief.steps.get(step).cloned()),
         };
         match contract {
-            Some(contract) if contract.digest() != frozen.digest => Err(other_text("contract")),
-            None if !is_by_journal => Err(other_text("contract")),
+            Some(contract) if contract.digest() != frozen.digest => Err(text_mismatch("contract")),
+            None if !is_by_journal => Err(text_mismatch("contract")),
             contract => Ok(contract),
         }
     }
 
-    /// The contract of the current position, for a runner that carries it out. Otherwise one node alone could make the
-    /// runner execute any command.
+    /// The contract of the current position, proven by a receipt. A runner needs that proof before it carries the
+    /// contract out, or one node alone could make the runner execute any command.
     ///
     /// # Errors
     /// [`Failure`] if no node proves the contract, or if it does not have the digest in the state.
@@ -172,12 +178,12 @@ impl MissionFacts {
             return Ok(contract);
         };
         let opened = self.events.iter().find(|it| opens(it, branch));
-        let head = opened.ok_or_else(|| other_text("branch"))?.head;
+        let head = opened.ok_or_else(|| text_mismatch("branch"))?.head;
         let event = fetch_proven(client, self.number, head).await?;
         if branch_contract(slice::from_ref(&event), branch) == contract {
             Ok(contract)
         } else {
-            Err(other_text("contract"))
+            Err(text_mismatch("contract"))
         }
     }
 
@@ -195,7 +201,7 @@ impl MissionFacts {
         });
         let matches = |it: &ReadinessV1| Digest::of(&it.to_canonical()) == stored.digest;
         let readiness = last.filter(matches);
-        readiness.map(Some).ok_or_else(|| other_text("readiness record"))
+        readiness.map(Some).ok_or_else(|| text_mismatch("readiness record"))
     }
 
     /// What the verifier of a step found, in words. `None` if the step is not proven.
@@ -208,10 +214,11 @@ impl MissionFacts {
         };
         let mut latest = self.events.iter().rev();
         let found = latest.find_map(|event| found(&event.basis, proof));
-        found.map(Some).ok_or_else(|| other_text("proof"))
+        found.map(Some).ok_or_else(|| text_mismatch("proof"))
     }
 
-    /// The full id of the commit that the current claim is about: the agent's, or the landed one if a step is repeated.
+    /// The full id of the commit that the current claim is about: the commit that the agent has named, or the landed
+    /// commit if the journal repeats a step after a landing.
     pub(crate) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
         let landed = self.state.delivery.landed.get(&contract.place).map(|it| hex::encode(&it.0));
@@ -219,7 +226,8 @@ impl MissionFacts {
         landed.or_else(|| Some(claimed_commit(&self.claim()?, contract)?.to_owned()))
     }
 
-    /// Whether persons have confirmed the current contract: it is a step, and a receipt proves that the mission is open.
+    /// Whether persons have confirmed the current contract. That is so if the contract belongs to a step and not to a
+    /// branch, and a receipt proves that the mission has opened.
     pub(crate) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
         let is_step = self.state.path.last().is_some_and(|it| it.branch.is_none());
         if !is_step {
@@ -269,7 +277,7 @@ impl MissionFacts {
     }
 }
 
-/// What the evidence with this digest says. `None` if it is another one.
+/// Describes the result of the evidence in `basis`, if that evidence has the digest `proof`. Otherwise `None`.
 fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
     let (result, at) = match basis {
         MissionBasis::Reading(reading) => match &reading.evidence {
@@ -293,7 +301,8 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
     Some(format!("{result}, at {}", rfc3339(at)))
 }
 
-/// What a runner read, and where. `None` for a passed gate receipt, and for a readback that only repeats the target.
+/// What a runner's report adds to its contract: the findings of a failure, or what the runner read and where. `None`
+/// for a passed gate receipt, and for a readback whose source is just the contract's target.
 pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
     let RunnerEvidence::Readback(signed) = &reading.evidence else {
         return failure_in(reading);
@@ -313,7 +322,8 @@ fn failure_in(reading: &MissionReadingV1) -> Option<String> {
     Some(findings.iter().map(|it| it.as_str()).collect::<Vec<_>>().join("; "))
 }
 
-/// The commit that a claim is about, if its note begins with it and it has the claimed digest.
+/// The commit that a claim is about, taken from the beginning of the claim's note. `None` if the note names no commit,
+/// or if that commit does not match the claimed digest.
 pub(super) fn claimed_commit<'a>(claim: &'a ClaimV1, contract: &ContractV1) -> Option<&'a str> {
     let named = claim.note.as_str().strip_prefix(COMMIT_NOTE)?;
     let commit = named.split(':').next()?;
@@ -335,7 +345,9 @@ pub(crate) async fn fetch_proven(client: &Client, number: MissionNumber, head: u
     of_mission(client.proven(at).await?.0, number, head)
 }
 
-/// The carry-forward that a mission has received. After the mission's end, only the packets of its runs and panels name it.
+/// The notes that a mission has received from an earlier mission, in the form `m7: notes`. For a live mission, `state`
+/// says which event has them. An ended mission has no state, so the packets of its runs and panels are searched
+/// instead.
 pub(super) async fn fetch_received(
     client: &Client,
     state: Option<&Mission>,
@@ -354,7 +366,7 @@ pub(super) async fn fetch_received(
         Some(MissionActV1::Branch(it)) if it.kind == BranchKind::CarryForward => {
             Ok(it.contract.task_optional.map(|notes| format!("{}: {notes}", number.id())))
         }
-        _ => Err(other_text("carry-forward")),
+        _ => Err(text_mismatch("carry-forward")),
     }
 }
 
@@ -365,7 +377,7 @@ pub(super) async fn fetch_received(
 pub(crate) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
     match act(event) {
         Some(MissionActV1::New(brief)) => Ok(*brief),
-        _ => Err(other_text("first event")),
+        _ => Err(text_mismatch("first event")),
     }
 }
 
@@ -374,19 +386,19 @@ pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Resu
     fetch_events_after(client, number, 0).await
 }
 
-/// The events after the one with the number `known`, unproven.
+/// The events after the one with the number `last_known`, unproven.
 pub(super) async fn fetch_events_after(
     client: &Client,
     number: MissionNumber,
-    known: u64,
+    last_known: u64,
 ) -> Result<Vec<MissionEventV1>, Failure> {
     let mut events = Vec::new();
-    for first in (known + 1..).step_by(EVENTS_PER_READ) {
-        let read = client.ask(async |left| {
+    for first in (last_known + 1..).step_by(EVENTS_PER_READ) {
+        let read = client.ask(async |time_left| {
             let heads = (first..).take(EVENTS_PER_READ);
             let leaves = heads.map(|head| {
                 let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
-                client.nodes.leaf(at, left)
+                client.nodes.leaf(at, time_left)
             });
             join_all(leaves).await
         });
@@ -403,7 +415,7 @@ pub(super) async fn fetch_events_after(
     Ok(events)
 }
 
-/// All events of the mission that ended as number `end_number`, each with a valid receipt.
+/// All events of the mission that was the `end_number`th to end, each with a valid receipt.
 ///
 /// # Errors
 /// [`Failure`] if no node proves them.
@@ -417,9 +429,9 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     let mut events = Vec::new();
     for first in (1..last.head).step_by(EVENTS_PER_READ) {
         let heads = (first..last.head).take(EVENTS_PER_READ);
-        let receipts = client.ask(async |left| {
+        let receipts = client.ask(async |time_left| {
             let keys = heads.clone().map(|head| IndexKey::Mission(last.mission, head));
-            join_all(keys.map(|key| client.nodes.receipt(at(key), left))).await
+            join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
         });
         for (receipt, head) in receipts.await.into_iter().zip(heads) {
             let (event, _) = client.verified(&receipt?)?;
@@ -434,6 +446,7 @@ fn ends_as(event: &MissionEventV1, end_number: u64) -> bool {
     matches!(&event.change, MissionChange::Closed(packet) if packet.end_number == end_number)
 }
 
+/// Unwraps an event, and checks that it is really the event `head` of this mission.
 fn of_mission(event: Event, number: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
     match event {
         Event::Mission(event) if (event.mission, event.head) == (number, head) => Ok(*event),
@@ -474,7 +487,8 @@ fn unreadable(fault: &NotCanonical) -> Failure {
     Failure::new(ExitCode::Error, text).hint("install the version that the nodes run")
 }
 
-fn other_text(what: &str) -> Failure {
+/// The failure for a text from a node that does not match the mission's state.
+fn text_mismatch(what: &str) -> Failure {
     let text = format!("a node shows another {what} than the mission's state names");
     Failure::new(ExitCode::Error, text).hint("run the command again; if it repeats, tell the operators")
 }

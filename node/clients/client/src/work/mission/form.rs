@@ -1,4 +1,9 @@
-//! Refuses targets that no runner and no gate can prove, and targets that people and runners understand differently.
+//! Checks the form of a step's *target*: the git branch on which the step lands, or the URL, ref or file that a runner
+//! reads for it (a *readback*). The checks run when a step is proposed, and again before a runner reads.
+//!
+//! A target is refused if no runner or git gate could ever prove it, or if people and runners would understand it
+//! differently. The second case matters most when the step expects `absent`: a runner takes `*.log` for the name of one
+//! file, and would always find that file absent.
 
 use std::net::Ipv4Addr;
 
@@ -25,16 +30,17 @@ pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
     Err(Failure::usage(text).hint("name one branch, such as main or refs/heads/main"))
 }
 
-/// Refuses a typed branch or pattern of a new step that can never match. A proposed step stays as it is.
+/// Refuses a git branch or a path pattern that is spelled so that it can never match. This is only for new steps: a
+/// step that is already proposed is not checked again.
 pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(), Failure> {
-    let of_land = land.and_then(|it| Some(format!("land: {}", ref_name_flaw(it.trim())?)));
-    let of_path = |it: &String| Some(format!("paths: {}", pattern_flaw(it.trim())?));
-    let flaw = of_land.or_else(|| paths.iter().find_map(of_path));
+    let land_flaw = land.and_then(|it| Some(format!("land: {}", ref_name_flaw(it.trim())?)));
+    let path_flaw = |it: &String| Some(format!("paths: {}", pattern_flaw(it.trim())?));
+    let flaw = land_flaw.or_else(|| paths.iter().find_map(path_flaw));
     flaw.map_or(Ok(()), |it| Err(Failure::usage(it)))
 }
 
-/// Refuses a readback that cannot give the expected value, or that would give `absent` for a name that means something
-/// else to people.
+/// Refuses a readback that cannot give the expected value. Also refuses a target that a runner would find `absent` only
+/// because it reads the name differently than people do.
 pub(super) fn check_readback(contract: &ContractV1) -> Result<(), Failure> {
     let target = contract.target.as_str();
     let expected = contract.expected.as_str();
@@ -59,6 +65,8 @@ fn is_ref(name: &str) -> bool {
         && !name.ends_with('.')
 }
 
+/// Why the contract's URL cannot be a target, as a hint for the user. `None` if the URL is fine. `ref_fault` and
+/// `file_fault` do the same for refs and files.
 fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
     let url = contract.target.as_str();
     if host != contract.place.as_str() {
@@ -77,11 +85,12 @@ fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
 }
 
 fn ref_fault(reference: &str, expected: &str) -> Option<String> {
-    // A server may hide other refs, and a misspelt namespace is always empty.
-    let is_listed = reference.starts_with(BRANCHES) || reference.starts_with("refs/tags/");
+    // Only a branch or tag can be proven absent. A server may hide other refs, and a misspelt namespace is always
+    // empty.
+    let is_branch_or_tag = reference.starts_with(BRANCHES) || reference.starts_with("refs/tags/");
     let hint = if !is_ref(reference) || reference.contains(['$', '{']) {
         "name one ref, such as refs/heads/main, and no pattern or folder of refs"
-    } else if expected == ABSENT && !is_listed {
+    } else if expected == ABSENT && !is_branch_or_tag {
         "only a ref below refs/heads/ or refs/tags/ can be proven absent"
     } else if expected != ABSENT && pasted_id(expected).is_none() {
         "a ref gives the full id of its commit: expect that id, or absent"
@@ -92,10 +101,10 @@ fn ref_fault(reference: &str, expected: &str) -> Option<String> {
 }
 
 fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
-    let is_expanded = path.starts_with('~') || path.contains(['$', '*', '?']);
+    let needs_shell_expansion = path.starts_with('~') || path.contains(['$', '*', '?']);
     let is_pattern = must_be_absent && path.contains(['[', '{', '\\', '`']);
     let is_folder = path == "." || (path.ends_with('/') && !must_be_absent);
-    if is_expanded || is_pattern || is_folder || path.contains(":/") {
+    if needs_shell_expansion || is_pattern || is_folder || path.contains(":/") {
         return Some("name an http or https URL, a ref, or the plain path of one file");
     }
     if path.split('/').any(|it| it == "..") {
@@ -114,11 +123,11 @@ fn is_like_an_address(path: &str) -> bool {
     let is_domain = first
         .rsplit_once('.')
         .is_some_and(|(name, top)| !name.is_empty() && top.len() > 1 && top.chars().all(char::is_alphabetic));
-    let is_known = ["localhost", "origin", "heads", "tags"].contains(&first);
+    let is_common_prefix = ["localhost", "origin", "heads", "tags"].contains(&first);
     if first.starts_with("www.") || first.parse::<Ipv4Addr>().is_ok() {
         return true;
     }
-    !rest.is_empty() && (is_domain || is_known)
+    !rest.is_empty() && (is_domain || is_common_prefix)
 }
 
 #[cfg(test)]

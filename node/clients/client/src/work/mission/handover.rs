@@ -1,4 +1,7 @@
-//! The branches in which an agent passes something on: a part of the work, or notes for the next mission.
+//! Builds the two kinds of mission branch (extra steps) in which an agent passes something on.
+//!
+//! A *delegation* gives a part of the current work to another worker. A *carry-forward* leaves notes for the next
+//! mission, if a founder agrees. Both block the mission's work until they end.
 
 use redlatch_journal::mission::Mission;
 use redlatch_proto::v1;
@@ -64,7 +67,8 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
     blocking(state, BranchKind::Delegation, contract)
 }
 
-/// Refuses a delegation that its worker would refuse, before it ends a run and reserves budget.
+/// Returns the branch unchanged, unless its worker is among the running services (`crew`) and takes no delegated tasks.
+/// This is checked early, because submitting the delegation ends the open run and reserves budget.
 pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<BranchV1, Failure> {
     let workers = branch.contract.terms.work_optional.iter().flat_map(|it| &it.workers);
     let refuses = |member: &&v1::CrewMember| {
@@ -100,9 +104,10 @@ pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV
     blocking(state, BranchKind::CarryForward, contract)
 }
 
+/// Makes a branch with this contract that blocks the work.
 fn blocking(state: &Mission, kind: BranchKind, contract: ContractV1) -> Result<BranchV1, Failure> {
     contract.check(&state.scope.places).map_err(|it| Failure::usage(it.to_string()))?;
-    // The journal would join an open branch with the same cause.
+    // Make the cause unique. Otherwise the journal would merge this branch into an open branch with the same cause.
     let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");
     Ok(BranchV1 { kind, is_blocking: true, cause: name("cause", &cause)?, contract, amount: 0 })
 }

@@ -1,5 +1,9 @@
-//! What to do after the journal refused a command about a mission. The hint of a refusal code fits every command, so
-//! it cannot say this.
+//! Tells the user what to do after the journal has refused a command about a mission.
+//!
+//! Each refusal code has a general hint, which must fit every command. This module finds a more exact hint from the
+//! refused command and the mission's current state. The command is either an *act* of an agent, or a *record*: a
+//! runner's evidence or a person's answer. The functions named `of_…` return the hint, or `None` if they have no better
+//! one.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::mission::Mission;
@@ -17,7 +21,7 @@ use crate::client::Client;
 use crate::failure::{Failure, refused};
 use crate::govern::approve::reason::STOPPED_PERSON;
 
-/// A refusal with its cause in place of the general meaning of its code.
+/// The failure for a refusal, with `cause` as its text instead of the general meaning of the refusal code.
 pub(crate) fn because(refusal: Refusal, cause: &str) -> Failure {
     let text = format!("refused: {}: {cause}", refusal.code());
     Failure::of_refusal(refusal, text)
@@ -48,6 +52,7 @@ pub(super) async fn refused_act(
         };
         return explained(client, number, refusal, hint).await;
     }
+    // A refused proposal has created no mission, so there is no state to explain it.
     let live = fetch_live(client, None).await;
     let hint = of_proposal(refusal, live.map_or(0, |it| it.missions.len()));
     with_hint(refusal, hint)
@@ -74,12 +79,12 @@ async fn explained(
     match fetch_live_state(client, number).await {
         Ok((summary, state)) => with_hint(refusal, hint(&summary, &state)),
         Err(ended) if refusal == Refusal::UnknownMission && ended.code == ExitCode::Refused => ended,
-        // Without an answer, the general hint remains.
+        // The state cannot be fetched, so keep the general hint.
         Err(_) => refused(refusal),
     }
 }
 
-/// The failure of a refused command. Without a hint of its own, it has that of the refusal.
+/// The failure of a refused command. If `hint` is `None`, the failure keeps the general hint of the refusal code.
 fn with_hint(refusal: Refusal, hint: Option<String>) -> Failure {
     let failure = refused(refusal);
     match hint {
@@ -115,7 +120,7 @@ pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
     }
 }
 
-/// What keeps a mission from making a step, and what ends that.
+/// Explains a refusal that comes from a stop or from an unproven stop path, and says how to end that condition.
 fn of_stop(refusal: Refusal) -> Option<&'static str> {
     match refusal {
         Refusal::RedLatched | Refusal::Frozen => Some(
@@ -129,7 +134,7 @@ fn of_stop(refusal: Refusal) -> Option<&'static str> {
     }
 }
 
-/// `live` is the number of live missions.
+/// The hint for a refused proposal of a mission. `live` is the number of live missions.
 fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
     let hint = match refusal {
         Refusal::LimitExceeded => {
@@ -175,7 +180,8 @@ pub(super) fn of_state(refusal: Refusal, summary: &v1::LiveMission, state: &Miss
     })
 }
 
-/// The hint for an act that the rules of runs refuse.
+/// The hint for an act that is refused because of the rules for steps that workers do, or for a carry-forward.
+/// The *principal* is the agent on whose behalf the workers act.
 fn of_work(
     act: &MissionActV1,
     refusal: Refusal,
@@ -214,6 +220,7 @@ fn of_work(
     })
 }
 
+/// The hint for any other refused act of an agent.
 fn of_act(
     act: &MissionActV1,
     refusal: Refusal,
@@ -296,7 +303,7 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
     }
 }
 
-/// Which limit of a mission an act has met.
+/// Says which of a mission's limits an act has exceeded.
 fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     let events = state.head;
@@ -319,6 +326,7 @@ fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> S
     )
 }
 
+/// The hint for a mission that cannot end yet, because the outcome of one of its effects or rollbacks is not reported.
 fn open_effect(mission: MissionNumber) -> String {
     format!(
         "the executor has not reported yet how an effect of {} ended, or its rollback: see redlatch red show, and run \

@@ -1,11 +1,13 @@
-//! What the events of a mission say about its branches, its budget, and the last no of a person. A mission that has
-//! ended has no other state.
+//! Replays the events of a mission to find its branches (extra steps), its budget, and the last time a person said no.
+//!
+//! `mission show` and `mission next` need this, because the nodes keep no state for an ended branch or an ended
+//! mission.
 
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, OpenBranchV1};
 
-/// How far a branch is.
+/// The state of a branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub(super) enum BranchState {
@@ -33,12 +35,13 @@ pub(super) struct History {
     pub(super) branches: BTreeMap<u64, (OpenBranchV1, BranchState)>,
     /// How much the mission may spend, with the amounts that persons have added.
     pub(super) budget: u64,
-    /// The branches that are open one inside the other, and whether each is proven.
+    /// The stack of branches that the work has entered, with the current branch last. Each entry has the branch's
+    /// number, and whether the branch is proven.
     path: Vec<(u64, bool)>,
 }
 
 impl History {
-    /// Reads the events of a mission with this first budget.
+    /// Reads the events of a mission that began with this budget.
     pub(super) fn of(budget: u64, events: &[MissionEventV1]) -> History {
         let mut history = History { budget, ..History::default() };
         for event in events {
@@ -65,7 +68,8 @@ impl History {
                 }
             }
             MissionChange::Distrusted(_) => {
-                // Entering each branch again makes it blocking and unproven.
+                // A stop has voided proofs that the mission had not used yet. Enter each branch on the stack again,
+                // which makes it blocking and unproven.
                 for (branch, _) in std::mem::take(&mut self.path) {
                     self.enter(branch);
                 }
@@ -87,7 +91,8 @@ impl History {
         self.path.push((branch, false));
     }
 
-    /// Leaves the current branch, if there is one. The work leaves a blocking branch only with proof.
+    /// Leaves the current branch, if there is one. A branch that is still blocking counts as proven, because the work
+    /// can leave a blocking branch only with proof.
     fn leave(&mut self) {
         let Some((number, is_proven)) = self.path.pop() else {
             return;
@@ -102,9 +107,10 @@ impl History {
     }
 }
 
-/// Who said no last, and why. `None` if the agent has acted on it since.
+/// The last person who said no, and their reason. `None` if there was no such answer, or if the mission has moved on
+/// since, for example with a new claim.
 pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
-    let is_answered = |event: &&MissionEventV1| match &event.change {
+    let moves_on = |event: &&MissionEventV1| match &event.change {
         MissionChange::Readied(..)
         | MissionChange::Opened
         | MissionChange::Closing(..)
@@ -114,7 +120,7 @@ pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
         MissionChange::BranchOpened(branch, _) => branch.is_blocking,
         _ => false,
     };
-    let mut since = events.iter().rev().take_while(|it| !is_answered(it));
+    let mut since = events.iter().rev().take_while(|it| !moves_on(it));
     since.find_map(|event| match (&event.change, &event.basis) {
         (MissionChange::Declined(person), MissionBasis::Answer(answer)) => Some(format!("{person}: {}", answer.reason)),
         _ => None,

@@ -1,4 +1,8 @@
-//! What the proxies have measured in a mission: tokens, cost and hosts.
+//! Reports what a mission's programs have used: tokens, cost and hosts.
+//!
+//! A worker or reviewer runs its program behind a proxy, which measures the calls to the provider. The service
+//! first *reserves* an amount of the budget for the program, and later *settles* the reservation with the measured
+//! cost.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +11,21 @@ use redlatch_types::records::{MeterV1, MissionChange, MissionEventV1, RunChange,
 
 use crate::answer::{Decimal, MissionEvent, MissionUsage};
 
-/// `None` if no service has reported. The events also have the reservations of programs that have crashed.
+/// The usage of a whole mission. `None` if no service has reported any. The cost and the unsettled reservations are
+/// summed from the events, which also have the reservations of programs that have crashed.
 pub(super) fn of_mission(usage: &UsageV1, events: &[MissionEventV1]) -> Option<MissionUsage> {
     let mut cost = None::<u64>;
-    let mut open = BTreeMap::new();
+    let mut unsettled = BTreeMap::new();
     for event in events {
         if let MissionChange::Run(_, RunChange::Reserved(service, meter)) = &event.change {
-            open.insert((service, meter.program), meter.cost);
+            unsettled.insert((service, meter.program), meter.cost);
         } else if let MissionChange::Run(_, RunChange::Settled(service, meter)) = &event.change {
-            open.remove(&(service, meter.program));
+            unsettled.remove(&(service, meter.program));
             cost = Some(cost.unwrap_or(0).saturating_add(meter.cost));
         }
     }
-    let is_reported = cost.is_some() || !open.is_empty() || !usage.is_empty();
-    is_reported.then(|| answer(usage, cost.unwrap_or(0), open.into_values().fold(0, u64::saturating_add)))
+    let is_reported = cost.is_some() || !unsettled.is_empty() || !usage.is_empty();
+    is_reported.then(|| answer(usage, cost.unwrap_or(0), unsettled.into_values().fold(0, u64::saturating_add)))
 }
 
 /// The totals of one program, in one line.
@@ -42,7 +47,8 @@ fn answer(usage: &UsageV1, cost: u64, reserved: u64) -> MissionUsage {
 }
 
 impl MissionUsage {
-    /// Names and values for people. Calls without a price are not free, so no row says that they cost 0.
+    /// The usage as rows of label and value, for people. Empty rows are left out. So is a cost of 0, because it may
+    /// only mean that the calls have no price, and not that they are free.
     pub fn rows(&self) -> Vec<(&'static str, String)> {
         let input = self.input_tokens.0;
         let output = self.output_tokens.0;
@@ -59,7 +65,8 @@ impl MissionUsage {
 }
 
 impl MissionEvent {
-    /// Whether it only reserves budget. A program does that many times, so only JSON lists these events.
+    /// Whether the event only reserves budget. A program reserves many times, so only the JSON output lists these
+    /// events.
     pub fn is_reservation(&self) -> bool {
         self.change == "usage_reserved"
     }

@@ -1,11 +1,20 @@
-//! Work that advances only on proof.
+//! The client's side of missions: an agent's whole piece of work, which advances only on proof. These are the commands
+//! in their usual order, and who runs each:
 //!
 //! ```text
 //!   new ─▶ confirm ─▶ next ─▶ claim, or land ─▶ verify, or answer ─▶ next ─▶ … ─▶ close
 //!   agent  person     agent   agent             runner     person                 agent
 //! ```
 //!
-//! Every command names the mission's last event. If something has happened since, the journal refuses the command.
+//! A mission works on one *position* at a time: a step of its brief, or a *branch*, which is an extra step for
+//! something unforeseen. The position's *contract* says how it is proven, and in which *place*, a repository or host.
+//! A *claim* is the agent's statement that the contract is fulfilled. The contract's *verifier*, a runner or person,
+//! checks the claim.
+//!
+//! Every command names the mission's *head*, the number of its last event. If another event has happened since, the
+//! journal refuses the command.
+//!
+//! This file builds and sends the agent's acts. The submodules have the other commands.
 
 mod access;
 mod act;
@@ -69,11 +78,12 @@ pub use person::{Answer, Prompt};
 pub use propose::New;
 pub use watch::Watch;
 
-/// Begins the note of a claim about a commit. The id follows, and then a colon if there is more.
+/// The prefix of the note of a claim about a commit. The note is `commit ID`, or `commit ID: the agent's text`.
 const COMMIT_NOTE: &str = "commit ";
 /// How long a command is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
-/// How often notes are sent again, because the events of a run have overtaken them.
+/// How often a note or carry-forward is sent again if the journal refuses it because the head has changed. That happens
+/// easily while a worker's run adds events.
 const NOTE_RETRIES_MAX: u32 = 8;
 
 /// Parses a mission's number, written `m7` or `7`.
@@ -84,11 +94,12 @@ pub fn parse_number(text: &str) -> Result<MissionNumber, String> {
     number.map_err(|_| format!("{text:?} is no mission: write it as m7"))
 }
 
-/// An agent's command: its signer, and its first outcome if it was sent before.
+/// One attempt to send an agent's command.
 struct Attempt<'a> {
     client: &'a Client,
     signer: Signer,
     request: Request,
+    /// The journal's reply to an earlier attempt with the same event id, if there was one.
     first: Option<Submitted>,
 }
 
@@ -153,6 +164,7 @@ impl Client {
     }
 }
 
+/// Builds and sends the act, unless an earlier attempt with this event id already has an outcome.
 async fn carry_out(
     client: &Client,
     mission: MissionNumber,
@@ -187,7 +199,7 @@ async fn carry_out(
     Ok(changed(mission, head, result, Some(attempt.request.event)))
 }
 
-/// The act, and the number of the mission's last event.
+/// Converts the caller's act to the journal's record. Also returns the mission's current head.
 async fn build_act(
     client: &Client,
     mission: MissionNumber,
@@ -197,6 +209,7 @@ async fn build_act(
     let act = match act {
         Act::Claim(it) => {
             let facts = MissionFacts::fetch(client, mission).await?;
+            // A step that workers do takes no claim.
             let contract = facts.contract()?.filter(|it| it.terms.work_optional.is_none());
             let contract = contract.ok_or_else(|| {
                 let position = hints::position(&facts.summary, &facts.state);
@@ -204,13 +217,13 @@ async fn build_act(
             })?;
             let claim = claim(mission, it, &contract, client.reporter())?;
             if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
-                offer(client, signer, &contract.place, commit).await?;
+                push_claimed_commit(client, signer, &contract.place, commit).await?;
             }
             return Ok((MissionActV1::Claim(claim), facts.state.head));
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
-            return branch_act(client, mission, |state| unforeseen(mission, state, it, signer, &rules)).await;
+            return branch_act(client, mission, |state| requested_branch(mission, state, it, signer, &rules)).await;
         }
         Act::Delegate(it) => {
             let crew = client.ask(async |left| client.nodes.crew(left).await).await?.members;
@@ -236,7 +249,8 @@ async fn build_act(
     Ok((act, fetch_head(client, mission).await?))
 }
 
-/// The act that opens a branch in the present state, and the head of that state.
+/// Fetches the mission's state, and lets `branch` build a branch from it. Returns the act that opens this branch, and
+/// the head of the fetched state.
 async fn branch_act(
     client: &Client,
     mission: MissionNumber,
@@ -246,7 +260,8 @@ async fn branch_act(
     Ok((MissionActV1::Branch(Box::new(branch(&state)?)), state.head))
 }
 
-fn unforeseen(
+/// Builds and checks the branch that the agent asks for with `mission branch`.
+fn requested_branch(
     mission: MissionNumber,
     state: &Mission,
     asked: &Branch,
@@ -282,13 +297,13 @@ fn unforeseen(
     })
 }
 
-/// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
-/// person starts can have another source, so the claim does not depend on the push.
-async fn offer(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
+/// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A failed push is
+/// only reported, because a runner that a person starts by hand can get the commit from elsewhere.
+async fn push_claimed_commit(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
     let git = Git::in_folder(Path::new("."));
     let in_force = client.in_force().await?;
     let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
-    // Without checks or a configured address, nothing says that the clone's remote has a gate.
+    // Push only if the repository has checks or a configured address. Otherwise the clone's remote may have no gate.
     let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);
     let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
     let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
@@ -336,7 +351,8 @@ fn claim(
     Ok(ClaimV1 { value, note, used: names("--used", &used)? })
 }
 
-/// What the runner will read. Refuses a claim that contradicts the contract, because no runner can prove it.
+/// The digest of what the runner will read for a `read` step. Refuses a claim that contradicts the contract, because no
+/// runner can prove it.
 fn readback_value(
     mission: MissionNumber,
     arguments: &Claim,
@@ -359,7 +375,7 @@ fn readback_value(
     Ok(Digest::of(content.as_deref().unwrap_or_default()))
 }
 
-/// What the verifier of the contract will find, if the claim is about a commit.
+/// The value of a claim about this commit: the digest that the contract's verifier will find.
 fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
     match contract.method {
         ProofMethod::Command => candidate(contract, commit),
@@ -376,7 +392,7 @@ pub(crate) fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, F
     Ok(candidate_digest(&contract.place, &Bytes(bytes)))
 }
 
-/// Mission and event number in the reply to a command about a mission.
+/// Takes the mission and the number of the new event from the journal's reply. A refusal becomes a failure.
 fn accepted(submitted: Submitted) -> Result<(MissionNumber, u64), Failure> {
     match submitted.accepted().map_err(refused)? {
         Accepted::Mission(mission, head) => Ok((mission, head)),
@@ -388,9 +404,13 @@ pub(crate) fn changed(mission: MissionNumber, head: u64, result: &str, event: Op
     MissionChanged { mission, result: result.to_owned(), head: head.into(), event_id: event.map(|it| it.to_string()) }
 }
 
-/// Submits evidence or an answer about the event `head` of a mission. The journal refuses a repeat, because the mission
-/// has another event since, or has ended. So this looks whether the next event is this very record. Notes can come
-/// before an answer. Returns the number of its event.
+/// Submits a runner's evidence or a person's answer, which refers to the event `head` of a mission. Returns the number
+/// of the event that records it.
+///
+/// If the command was already accepted once, the journal refuses the repeat, because the mission has a newer event or
+/// has ended. So after such a refusal, this function checks whether the next event records this very command. It skips
+/// events that leave a person's question unchanged, such as notes, because those can come between `head` and the
+/// answer.
 pub(crate) async fn submit_once(
     client: &Client,
     command: &RawCommand,
@@ -430,8 +450,8 @@ fn is_recorded(leaf: &[u8], command: &RawCommand) -> bool {
     }
 }
 
-/// Checks that a mission waits for a landing on this ref, before the landing is proposed. Without a step, the mission
-/// can also be in a branch.
+/// Checks that a mission waits for a landing on this ref, before the landing is proposed. If `step` is given, the
+/// mission must be at that step. Otherwise it can be at any step, or in a branch.
 ///
 /// # Errors
 /// [`Failure`] if the mission is at another step, or waits for something else.

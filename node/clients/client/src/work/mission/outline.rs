@@ -1,4 +1,4 @@
-//! Missions in a few words, for the brain and the drill.
+//! Short summaries of missions, for callers that need no full report: the brain, and the drill.
 
 use futures::future::try_join_all;
 use redlatch_types::records::{BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1};
@@ -14,7 +14,7 @@ use crate::failure::{Failure, refused};
 pub struct Outline {
     /// The mission.
     pub number: MissionNumber,
-    /// The agent that does the work, and the agent for which a worker acts.
+    /// The agent that does the work. If that agent is a worker, the agent on whose behalf it works follows.
     pub agents: Vec<SubjectId>,
     /// Every repository, host and exporter that it may use.
     pub places: Vec<Name>,
@@ -22,7 +22,7 @@ pub struct Outline {
     pub position: String,
     /// State time of its end. `None` for a live mission.
     pub ended_at: Option<u64>,
-    /// The approved carry-forward of an ended mission: its place, and its notes.
+    /// The notes that an ended mission has left for the next one with a person's approval: their place, and their text.
     pub carry_forward: Option<(Name, String)>,
 }
 
@@ -32,7 +32,7 @@ impl Client {
         let mut listed = fetch_live(self, None).await?;
         listed.missions.sort_by_key(|it| !it.has_slot);
         let numbers = listed.missions.iter().map(|it| MissionNumber(it.mission));
-        // Each question has the whole deadline, because they run at the same time.
+        // The calls run at the same time, so each call gets its own client with all of the remaining time.
         let clients = Vec::from_iter(numbers.map(|it| (self.with_deadline(self.left()), it)));
         let states = try_join_all(clients.iter().map(|(client, it)| fetch_state(client, *it)));
         let live = states.await?.into_iter().flatten();
@@ -58,7 +58,7 @@ impl Client {
         Ok(None)
     }
 
-    /// The mission that ended as number `end_number`. Receipts prove all of it.
+    /// The outline of the mission that was the `end_number`th to end. It is made only from events with valid receipts.
     ///
     /// # Errors
     /// [`Failure`] if no node proves its events.
@@ -79,7 +79,10 @@ impl Client {
     }
 }
 
-/// Place and notes of the last carry-forward, if a person has approved it before the work turned to anything else.
+/// The place and the notes of the mission's last carry-forward. `None` unless a person has approved it.
+///
+/// A carry-forward is a branch that a person judges. It counts as approved if, after the branch was opened, the first
+/// event that decides or changes the mission's position is a person's yes.
 pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String)> {
     let opened = events.iter().rposition(
         |event| matches!(&event.change, MissionChange::BranchOpened(it, _) if it.kind == BranchKind::CarryForward),
@@ -98,10 +101,11 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         | MissionChange::Repeated(..) => false,
         _ => true,
     };
-    let later = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
+    let position_events = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
     let is_distrust = |it: &&MissionEventV1| matches!(it.change, MissionChange::Distrusted(_));
-    // A stop voids the answer just before its event. So skip each pair of an answer and its `Distrusted`.
-    let next = later.chunks(2).find(|pair| !pair.iter().any(is_distrust))?.first()?;
+    // If a stop has voided an answer, a `Distrusted` event directly follows that answer in the list. Skip each such
+    // pair.
+    let next = position_events.chunks(2).find(|pair| !pair.iter().any(is_distrust))?.first()?;
     let is_approved = matches!((&next.change, &next.basis), (MissionChange::Proven(_), MissionBasis::Answer(_)));
     if !is_approved {
         return None;

@@ -1,4 +1,4 @@
-//! Answers of persons about a mission.
+//! Lets a person answer about a mission from the terminal: confirm it, judge a claim, unblock a branch, or end it.
 //!
 //! The person signs digests of the texts in a [`Prompt`], with the same authenticator as for an approval.
 
@@ -37,7 +37,8 @@ pub struct Prompt<'a> {
 }
 
 impl Client {
-    /// Answers as a person, if `confirm` agrees after it has shown the prompt.
+    /// Signs and submits a person's answer. First `confirm` must show the prompt to the person. If it returns false,
+    /// nothing is signed.
     ///
     /// # Errors
     /// [`Failure`] if the mission has no such question, or if the journal refuses the answer.

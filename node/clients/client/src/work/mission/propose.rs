@@ -1,11 +1,13 @@
-//! Proposes a mission, and says that its agent is ready.
+//! `mission new`: proposes a mission with two commands. `New` stores the brief as a draft. `Ready` stores
+//! the *readiness record*, in which the agent lists what it has found out about tools, access and cost. That record
+//! expires, and a *renewal* (`--renew`) sends only a new one.
 //!
 //! ```text
 //!   file ─▶ brief, readiness ─▶ checks ─▶ New ─▶ Ready ─▶ a person confirms
 //! ```
 //!
-//! The checks find what the journal accepts although the mission could then never end: unknown places, runners and
-//! contacts. They come before the first command.
+//! The checks run before the first command. They find mistakes that the journal would accept, but with which the
+//! mission could never be completed, such as unknown places, runners and contacts.
 
 use std::path::PathBuf;
 
@@ -44,7 +46,7 @@ pub struct New {
 }
 
 impl New {
-    /// What the request asks for.
+    /// The command and arguments of the request. A repeat with the same event id must have the same content.
     pub fn content(&self) -> Content {
         let renew = self.renew.map(|it| it.id());
         Content::of("mission new").files("file", [&self.file]).texts("renew", renew)
@@ -72,7 +74,7 @@ impl Client {
         let client = &self.with_reporter(Reporter::default()).for_call().await?;
         let attempt = Attempt::new(client, None, Content::of("release new")).await?;
         let brief = BriefV1 { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
-        // The repeat finds the mission by its version, and needs no event id.
+        // A repeated `release new` finds the mission by the release's version, so the hint needs no event id.
         let drafted = draft(&attempt, &brief).await.map_err(|it| match it.refusal {
             None => it.hint("repeat this command"),
             Some(_) => it,
@@ -81,7 +83,8 @@ impl Client {
         Ok(mission)
     }
 
-    /// Stores the default readiness for a release, after its event `head`.
+    /// Stores the default readiness record for the mission of a release. `head` is the number of the mission's last
+    /// event.
     pub(crate) async fn ready_release(&self, mission: MissionNumber, head: u64) -> Result<(), Failure> {
         let attempt = Attempt::new(self, None, Content::of("release new")).await?;
         let readiness = BriefFile::default().readiness()?;
@@ -122,6 +125,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     };
     let (mission, head) = accepted(proposed)?;
     let id = mission.id();
+    // Only the mission's agent can store the readiness record, so a proposal for another agent ends here.
     if brief.agent != attempt.signer.subject.subject_id {
         let next = FollowUp::StoreReadiness(mission, brief.agent.clone());
         return Ok(answered(mission, head, "drafted", next));
@@ -144,7 +148,9 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     Ok(answered(mission, head, "proposed", after_readiness(client, &brief, mission)))
 }
 
-/// The brief with its defaults. A renewal and a repeat keep those of the first proposal.
+/// The brief with its defaults filled in. Some defaults, such as the workers, depend on which services run at the
+/// moment.
+/// A renewal and a repeated command take those defaults from the first proposal, so that the brief stays the same.
 async fn completed(
     file: &BriefFile,
     attempt: &Attempt<'_>,
@@ -162,13 +168,13 @@ async fn completed(
         let cause = format!("work, panel and deadline need feature level {RUN_LEVEL}, and the organism has {level}");
         return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
     }
-    let own = caller.places.first().map(Name::as_str);
-    let file = file.with_branches(|place| client.default_branch(rules, place.or(own)));
+    let default_place = caller.places.first().map(Name::as_str);
+    let file = file.with_branches(|place| client.default_branch(rules, place.or(default_place)));
     let mission = match (attempt.first.clone(), renew) {
         (Some(first), _) => accepted(first)?.0,
         (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
         (None, None) => {
-            let crew = client.ask(async |left| client.nodes.crew(left).await).await?;
+            let crew = client.ask(async |time_left| client.nodes.crew(time_left).await).await?;
             return file.brief(&caller, Defaults::Announced(rules, &crew.members));
         }
     };
@@ -176,7 +182,8 @@ async fn completed(
     file.brief(&caller, Defaults::Proposed(&proposed.steps))
 }
 
-/// The paths that the work of a step may change. `None` if it may change all.
+/// The path patterns of a step's work, in the form that `warn_of_unmatched` compares with the repository's files.
+/// `None` if the step has no work, or may change every path.
 fn definition(step: &ContractV1) -> Option<Definition> {
     let paths = &step.terms.work_optional.as_ref()?.paths;
     paths.iter().all(|it| it.as_str() != "**").then(|| Definition {
@@ -196,7 +203,7 @@ fn warn_about_costs(brief: &BriefV1, reporter: &Reporter) {
     }
 }
 
-/// What comes after a readiness record.
+/// What must happen after the readiness record is stored: the proof of the readiness steps, or else the confirmation.
 fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> FollowUp {
     if brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
         FollowUp::ProveReadiness(mission)
@@ -205,7 +212,7 @@ fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> 
     }
 }
 
-/// Sends the brief under the next number.
+/// Sends the brief with the next free mission number. A new mission has no events, so the head in the command is 0.
 async fn draft(attempt: &Attempt<'_>, brief: &BriefV1) -> Result<Submitted, Failure> {
     let client = attempt.client;
     let act = MissionActV1::New(Box::new(brief.clone()));
@@ -246,13 +253,14 @@ async fn renew(
     attempt.unless_refused(submitted, mission, &act).await
 }
 
-/// The act that stores a readiness record. The expiry in the record counts from 0.
+/// The act that stores a readiness record. The given `expires_at` is a duration, which is added to the state time
+/// `now`.
 fn ready(readiness: &ReadinessV1, now: u64) -> MissionActV1 {
     MissionActV1::Ready(ReadinessV1 { expires_at: readiness.expires_at.saturating_add(now), ..readiness.clone() })
 }
 
-/// Refuses a file that describes another scope than the mission has. Agent and verifiers may differ: the work can have
-/// another agent by now, and runners can have been enrolled since.
+/// Refuses a renewal whose `brief` differs from the `proposed` one. Only agent and verifiers may differ, because the
+/// mission may have been assigned to another agent, and more runners may have been enrolled.
 fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1) -> Result<(), Failure> {
     let steps = |brief: &BriefV1| -> Vec<ContractV1> {
         let steps = brief.steps.iter().cloned();
@@ -275,7 +283,8 @@ fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1)
     Err(Failure::usage(text).hint(format!("propose a new mission with supersedes = \"{id}\", without --renew")))
 }
 
-/// Refuses what the journal would refuse only after it has accepted the brief.
+/// Refuses a readiness record that the journal would refuse. The journal sees the record only in the second command,
+/// when it has already accepted the brief.
 fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> {
     let complete = readiness.check();
     complete.map_err(|missing| Failure::usage(format!("readiness: {missing}")))?;
@@ -320,6 +329,7 @@ pub(super) fn check_provers(
     let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
     let contacts = contacts.iter().filter(|_| contract.phase == StepPhase::Acceptance);
     let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
+    // The person behind the agent must not prove the agent's work, neither as a judge nor through a runner.
     let owner = person(agent);
     let text = match contract.method {
         ProofMethod::Landing if !serves_place(ActorKind::Gate) || rules.effector_address(place).is_some() => {
@@ -363,32 +373,39 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
     Ok(())
 }
 
-/// Refuses terms if all founders, or all runners of a check or step, act for the same persons as those who work.
+/// Refuses a brief if its work could not be judged independently. Two subjects are independent if they act for
+/// different persons. At least one founder, and one verifier of each step that needs a runner, must be independent of
+/// the agent and of all workers. Each check needs, for each worker, a runner that is independent of that worker.
+///
+/// A brief in which no step has terms, such as `work` or `panel`, is not checked.
 fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
     if brief.steps.iter().all(|it| it.terms.is_empty()) {
         return Ok(());
     }
     let work = || brief.steps.iter().flat_map(|it| &it.terms.work_optional);
-    let is_same = |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
-    let works = |id: &SubjectId| work().flat_map(|it| &it.workers).chain([&brief.agent]).any(|it| is_same(it, id));
+    let is_same_person = |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
+    let is_involved =
+        |id: &SubjectId| work().flat_map(|it| &it.workers).chain([&brief.agent]).any(|it| is_same_person(it, id));
     let refuse = |text: &str| {
         Err(Failure::usage(text)
             .hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
     };
     let mut founders =
         rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
-    if founders.all(|it| works(&it.subject_id)) {
+    if founders.all(|it| is_involved(&it.subject_id)) {
         return refuse("no founder may answer about the result: the agent or a worker acts for each founder");
     }
-    let proves_own_work = |step: &ContractV1| step.method.needs_runner() && step.verifiers.iter().all(works);
+    let proves_own_work = |step: &ContractV1| step.method.needs_runner() && step.verifiers.iter().all(is_involved);
     if let Some(step) = brief.steps.iter().position(proves_own_work) {
         return refuse(&format!("step {}: every verifier would prove its own work", step + 1));
     }
     for terms in work() {
         for check in rules.constitution.checks_of(&terms.branch) {
-            let mut able = runners(&check.repository, &rules.subjects);
-            able.retain(|it| check.runners.contains(it));
-            if let Some(worker) = terms.workers.iter().find(|worker| able.iter().all(|it| is_same(it, worker))) {
+            let mut check_runners = runners(&check.repository, &rules.subjects);
+            check_runners.retain(|it| check.runners.contains(it));
+            if let Some(worker) =
+                terms.workers.iter().find(|worker| check_runners.iter().all(|it| is_same_person(it, worker)))
+            {
                 return refuse(&format!("the check {} has no runner that is independent of {worker}", check.name));
             }
         }

@@ -1,9 +1,13 @@
-//! What a person reads before an answer about a mission, and the answer that they sign.
+//! What a person reads before an answer about a mission, and the answer that they sign. The terminal and the console
+//! both use this module.
 //!
 //! ```text
 //!   MissionFacts ─┬─▶ Reading ─▶ terminal, or page of the console
 //!                 └─▶ answer without assertion ─▶ authenticator in a file, or passkey ─▶ journal
 //! ```
+//!
+//! The *question* is what the mission asks a person now: to confirm its brief, to judge a claim, or to decide about
+//! a *stall*, in which the journal has halted the work and called a founder. The *assertion* is the person's signature.
 
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
@@ -33,7 +37,8 @@ pub struct Reading {
     pub facts: Vec<(&'static str, String)>,
     /// Names and texts that the agent wrote.
     pub texts: Vec<(String, String)>,
-    /// The agent of the brief, and the present agent if the work has been handed over.
+    /// Who may have written `texts`: the agent of the brief, or also the current agent if the work has been handed
+    /// over.
     pub authors: String,
 }
 
@@ -75,7 +80,8 @@ impl Reading {
         for (index, step) in brief.steps.iter().enumerate() {
             let name = format!("step {}", index + 1);
             self.push_contract(&name, step);
-            // The answer covers these proofs. All other steps are proven later.
+            // The person's signature covers the proofs of the readiness steps, so show them. Other steps are proven
+            // later.
             if step.phase == StepPhase::Readiness
                 && let Some(found) = mission.found(index)?
             {
@@ -126,7 +132,7 @@ impl Reading {
             }
         }
         self.push_findings(mission);
-        // The answer covers the note only if its digest is the claimed value.
+        // Show the claim's note only if the person's signature covers it, that is, if the claim's value is its digest.
         let is_signed = |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
         let claim = mission.claim();
         if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
@@ -157,13 +163,16 @@ impl Reading {
         self.facts.extend(mission.state.open_cleanup().map(|it| (OPEN_CLEANUP, closing::cleanup_words(&it))));
     }
 
-    /// The text that must be the same when the person signs. It lacks what a note or a program's report can change.
+    /// The text by which the console checks that the question has not changed between showing the page and signing. It
+    /// leaves out the rows that a note or a program's report can change, because those events keep the question the
+    /// same.
     pub fn binding_text(&self, mission: &MissionFacts) -> String {
         let mut facts = self.facts.clone();
         let mut texts = self.texts.clone();
         facts.retain(|(name, _)| ![LAST_EVENT, SPENT, UNCLEANED_HOSTS, OPEN_CLEANUP].contains(name));
         facts.push(("asked at", mission.state.question_head().to_string()));
-        // While programs run, their findings grow, and a person can only end the mission or unblock a branch.
+        // Unless the mission waits for a judgement, leave out the findings too. Running programs keep adding findings,
+        // and meanwhile a person can only end the mission or unblock a branch.
         if mission.summary.next != "judge" {
             // `push_findings` makes these names.
             let is_finding = |name: &str| name.contains(" by ") && name.ends_with(", note");
@@ -172,6 +181,7 @@ impl Reading {
         Reading { facts, texts, authors: String::new() }.to_text()
     }
 
+    /// Adds why the journal has called a founder, and what each possible answer does.
     fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
         let (cause, after_yes) = runs::stall_words(stall);
         let state = &mission.state;
@@ -218,14 +228,15 @@ impl Reading {
             };
             self.push_text(&format!("{name}, {label}"), task.to_string());
         }
-        // Terms without access limit no service, and the person must read that too.
+        // `runs::terms` has no access rows if `access` is empty. But then no service is limited, and the person must
+        // read that too.
         let unlimited = super::access::rows(terms).filter(|_| terms.access.is_empty());
         for (term, value) in runs::terms(terms).into_iter().chain(unlimited) {
             self.push_text(&format!("{name}, {term}"), value);
         }
     }
 
-    /// The texts by the agent, for a frame.
+    /// The texts that the agent wrote, as pairs of name and text. Callers show them in a frame, apart from the facts.
     pub fn free_texts(&self) -> Vec<(&str, &str)> {
         let texts = self.texts.iter();
         texts.map(|(name, text)| (name.as_str(), text.as_str())).collect()
@@ -244,7 +255,7 @@ pub fn current_branch(mission: &MissionFacts) -> Option<u64> {
     mission.state.path.last()?.branch
 }
 
-/// The word for a decision in a prompt, and its result.
+/// Two words for a decision: the verb in the prompt, and the word that reports the result.
 pub fn words(decision: &MissionDecision) -> (&'static str, &'static str) {
     match decision {
         MissionDecision::Confirm => ("confirm", "confirmed"),
@@ -284,6 +295,7 @@ pub fn unsigned_answer(
     let summary = &mission.summary;
     let state = &mission.state;
     let has_expired = summary.next == "ready" && summary.queue == 0 && state.readiness.is_some();
+    // The refusal to report if it turns out below that the mission does not ask this question.
     let refusal = match decision {
         MissionDecision::Confirm if state.lacks_readiness() => Refusal::NotProven,
         MissionDecision::Confirm if has_expired => Refusal::Expired,
@@ -306,7 +318,8 @@ pub fn unsigned_answer(
     ))
 }
 
-/// Whether the mission waits for such an answer. Otherwise the journal would refuse it after the person has signed.
+/// Whether the mission waits for such an answer. This is checked first, so that the person does not sign an answer that
+/// the journal would refuse.
 fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let state = &mission.state;
     let is_open = !state.path.is_empty();
@@ -319,7 +332,7 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
         MissionDecision::WaiveReadiness => !state.awaited_workers().is_empty(),
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
-        // The person reads only about the current branch.
+        // Only the current branch can be unblocked, because the reading describes only that branch.
         MissionDecision::Unblock(branch) => current_branch(mission) == Some(*branch),
         MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => true,
     }
@@ -335,6 +348,7 @@ pub async fn result(
     decision: &MissionDecision,
     head: u64,
 ) -> Result<&'static str, Failure> {
+    // These answers may end the mission only after its cleanup, so only their event tells the result.
     let may_wait = match decision {
         MissionDecision::Close(_) => mission.state.open_cleanup().is_some(),
         MissionDecision::Approve => runs::stall(&mission.state) == Some(Stall::GiveUp),

@@ -1,7 +1,9 @@
-//! Reads a ref for a runner, and the default branch for a proposal.
+//! Two look-ups in a git repository. A runner reads the ref that a mission's `read` step names. A client reads the name
+//! of the default branch, for a proposal that names no branch.
 //!
-//! A clone or another repository lacks refs that the contract's repository has. So a missing ref counts only in a
-//! repository that the runner's configuration names, or whose gate names the contract's place.
+//! A step can expect that a ref is absent. A clone or an unrelated repository may lack the ref although the real
+//! repository has it. So absence is accepted only from a repository that is known to be the step's repository
+//! (its *place*): either the runner's configuration says so, or the configuration of the repository's git gate does.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,13 +21,14 @@ use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 
-/// The default branch of a repository that cannot be read.
+/// The branch that is assumed if a repository's default branch cannot be read.
 const ASSUMED_BRANCH: &str = "main";
 /// How long a proposal waits for the name of the default branch.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Client {
-    /// The default branch of this repository, or of the only one. If git cannot tell, warns and returns `main`.
+    /// The default branch of `repository`, or of the organism's only repository if none is named. If git cannot tell,
+    /// warns and returns `main`.
     pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> String {
         let name = rules.named_repository(repository.unwrap_or_default());
         let found = name.ok().and_then(|name| {
@@ -49,7 +52,7 @@ fn default_branch_at(address: &str) -> Option<String> {
 /// Reads the object id to which the contract's ref points, as text.
 ///
 /// # Errors
-/// [`Failure`] if git cannot read the repository, or if it may be another one than the contract names.
+/// [`Failure`] if git cannot read the repository, or if it may not be the repository that the contract names.
 pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let reference = contract.target.as_str();
     let address = address(contract, sources)?;
@@ -63,16 +66,17 @@ pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen,
     }
     // An annotated tag has an id of its own, and the id of its commit. The contract may expect either.
     let id_of = |name: &str| listed.iter().find(|(it, _)| it == name).map(|(_, id)| id);
-    let own = id_of(reference);
-    let expected = own.filter(|id| *id == contract.expected.as_str());
-    let id = expected.or(id_of(&peeled)).or(own);
+    let direct_id = id_of(reference);
+    let expected = direct_id.filter(|id| *id == contract.expected.as_str());
+    let id = expected.or(id_of(&peeled)).or(direct_id);
     Ok(Seen {
         content: id.map(|it| it.as_bytes().to_vec()),
         source: format!("{reference} in {}", without_login(&address)),
     })
 }
 
-/// Path or URL of the contract's repository.
+/// Path or URL of the contract's repository. The runner's configuration has priority over `--repo` and the current
+/// folder. Fails if the address may be that of a different repository, as the header explains.
 fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failure> {
     let place = contract.place.as_str();
     let key = format!("`missions.repositories.{place}`");

@@ -1,4 +1,9 @@
-//! Runs, panels and their terms, in words for people.
+//! Describes runs, panels and their terms in words, for `mission show`, `mission next` and the questions to persons.
+//!
+//! A *run* is one attempt of a worker at a step. The step's *terms* are what persons have confirmed about it, such as
+//! its workers, paths and attempts. *Findings* are the reports on earlier attempts, such as a reviewer's objections.
+//! A *stall* is a condition in which the work cannot go on, such as a used-up budget. The journal then opens a branch
+//! of the mission, in which it asks a founder whether to continue.
 
 use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
 use redlatch_types::endpoint::as_typed;
@@ -17,7 +22,7 @@ const FINDINGS_MAX: usize = 4;
 
 /// What a founder's no does in a stalled mission.
 pub const AFTER_NO: &str = "the mission keeps waiting, and later attempts receive your reason";
-/// What the end of a stalled mission does.
+/// What happens if a founder closes a stalled mission.
 pub const AFTER_CLOSE: &str =
     "the mission ends without success and frees the slot after its cleanup; its landings stay";
 
@@ -48,7 +53,8 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
         ]);
     }
     rows.extend(super::seats::rows(terms));
-    // The records of missions from before feature level 10 keep their rows.
+    // Missions from before feature level 10 have no access terms. Add no rows for them, so that their exported records
+    // stay the same.
     if !terms.access.is_empty() {
         rows.extend(super::access::rows(terms));
     }
@@ -59,13 +65,16 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
     rows
 }
 
-/// Why the journal has opened a branch. A founder's answer signs only the digest, so another cause does not count.
+/// The stall for which the journal has opened a branch. `None` for any other branch.
+///
+/// The branch's cause names the stall, but a founder's answer signs only the digest of the contract. So the cause is
+/// believed only if it matches that digest.
 pub(super) fn stall_of(branch: &OpenBranchV1) -> Option<Stall> {
     let stall: Stall = branch.cause.as_str().parse().ok()?;
     (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest).then_some(stall)
 }
 
-/// Why the journal calls a founder now.
+/// The stall about which the journal asks a founder now. `None` if the mission is not stalled.
 pub fn stall(state: &Mission) -> Option<Stall> {
     stall_of(state.branches.get(&state.path.last()?.branch?)?)
 }
@@ -75,7 +84,7 @@ pub fn after_no(stall: Stall) -> &'static str {
     if stall == Stall::GiveUp { "the work returns to the blocking branch" } else { AFTER_NO }
 }
 
-/// What has happened, and what a founder's yes does.
+/// Two texts about a stall: what has happened, and what a founder's yes does.
 pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
     let again = "the work goes on, with all its attempts and its whole time again";
     match stall {
@@ -117,7 +126,7 @@ pub(super) fn asked_amount(state: &Mission) -> Option<u64> {
     (amount > 0).then_some(amount)
 }
 
-/// The progress at the current or the stalled position.
+/// The progress at the current step or branch. During a stall, the progress at the step or branch that has stalled.
 fn progress(state: &Mission) -> Option<&Progress> {
     let mut positions = state.path.iter().rev();
     if stall(state).is_some() {
@@ -134,7 +143,9 @@ pub(super) fn has_earlier_findings(state: &Mission) -> bool {
     progress(state).is_some_and(|it| it.findings.len() > FINDINGS_MAX)
 }
 
-/// Numbers of the events with the panel's decision and the last findings about the current or the stalled position.
+/// The numbers of the events that a person should read about the current or the stalled position. These are the panel's
+/// decision, the last findings, the last failure of each worker that is not ready yet, and the event that has caused a
+/// stall by giving up or by failing a step.
 pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u64> {
     let mut heads = Vec::new();
     if let Some(progress) = progress(state) {
@@ -179,10 +190,11 @@ pub(super) fn current(state: &Mission) -> Option<MissionRun> {
     })
 }
 
-/// The last run of a mission that has ended. The end archives a run that has not landed.
+/// The last run of a mission that has ended. A run that had not landed at the end counts as archived.
 pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
     let mut phase = RunPhase::Archived;
     let mut commit = None;
+    // Walk backwards to the event that dispatched the last run, and collect on the way what became of that run.
     for event in events.iter().rev() {
         match &event.change {
             MissionChange::Landed(_) => phase = RunPhase::Landed,
@@ -203,7 +215,8 @@ pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
     None
 }
 
-/// The agents for which the open panel waits.
+/// The agents for which the open panel waits. The members first seal their answers, then reveal them, and then the
+/// chair chooses. `None` if no panel is open.
 pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
     let terms = state.awaited_panel()?;
     let panel = state.current_progress()?.panel.as_ref()?;
@@ -248,6 +261,7 @@ fn failed_check(change: &RunChange) -> Option<(Text, GateFindingsV1)> {
     Some((receipt.command, receipt.verdict_and_findings))
 }
 
+/// Describes an event of a run: first the fact that the journal has recorded, then the report that came with the act.
 fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
     let fact = match change {
         RunChange::Dispatched(it) => format!("attempt {} goes to {}, and reserves {}", it.attempt, it.worker, it.cost),

@@ -1,4 +1,8 @@
-//! The seats of a step: what each service must be able to do, what it is told, and which workers prove their readiness.
+//! Reads the seats of a step from a brief, and describes them for the person who confirms the mission.
+//!
+//! A *seat* is a role in a step: worker, reviewer, panel member or chair. A *service*, which is a running worker or
+//! reviewer, fills the seat. The brief can say which capabilities the service needs, and give it an instruction. It can
+//! also require that the workers prove their readiness before the mission opens.
 
 use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{ContractV1, SeatRole, SeatTermsV1, StepTermsV1};
@@ -33,7 +37,7 @@ pub(super) struct MemberFile {
     pub(super) name: Option<String>,
     /// The capabilities that this member must have.
     pub(super) needs: Vec<String>,
-    /// What this member is told.
+    /// The instruction for this member.
     instruction: String,
 }
 
@@ -48,7 +52,7 @@ impl<T: Default> ByRole<T> {
     }
 }
 
-/// Reads a table. Any other value is short for the table's member `key`.
+/// Deserializes a TOML table. A value that is not a table is read as a table that has this value under `key`.
 fn table<T: DeserializeOwned, E: serde::de::Error>(key: &str, value: toml::Value) -> Result<T, E> {
     let table = match value {
         toml::Value::Table(table) => table,
@@ -66,7 +70,7 @@ pub(super) fn read_panel<'a, D: Deserializer<'a>>(input: D) -> Result<Option<Vec
 }
 
 impl StepFile {
-    /// The capabilities of all services in a role.
+    /// The capabilities that every service in this role needs.
     pub(super) fn needs_of(&self, role: SeatRole) -> Result<Vec<Name>, Failure> {
         names("needs", self.needs.of(role))
     }
@@ -87,7 +91,11 @@ impl StepFile {
         })
     }
 
-    /// Completes terms that have their parties. A renewal keeps the required workers of the `proposed` step.
+    /// Adds the seats, the setup command and the required workers to `terms`, which must already list the step's
+    /// services.
+    ///
+    /// The workers are *required* to prove their readiness if the step names them or has a `setup`. When a mission is
+    /// renewed, they are required exactly if they were in the `proposed` step.
     pub(super) fn add_seats(
         &self,
         terms: &mut StepTermsV1,
@@ -128,22 +136,26 @@ impl StepFile {
     }
 }
 
-/// Gives each seat another one of its candidates, and prefers earlier ones. `None` if that is not possible.
+/// Chooses a different service for each seat, by backtracking. `None` if that is not possible.
+///
+/// `candidates` has one list for each seat, with the preferred services first. `taken` has the services that are
+/// already chosen for the first seats.
 pub(super) fn assign(candidates: &[Vec<SubjectId>], taken: Vec<SubjectId>) -> Option<Vec<SubjectId>> {
-    let Some(own) = candidates.get(taken.len()) else {
+    let Some(seat_candidates) = candidates.get(taken.len()) else {
         return Some(taken);
     };
-    // The later seats can block only as many candidates as they are.
-    let mut free = own.iter().filter(|it| !taken.contains(it)).take(candidates.len() - taken.len());
+    // Each later seat takes away at most one candidate, so it is enough to try one more candidate than there are later
+    // seats.
+    let mut free = seat_candidates.iter().filter(|it| !taken.contains(it)).take(candidates.len() - taken.len());
     free.find_map(|it| assign(candidates, [&taken[..], std::slice::from_ref(it)].concat()))
 }
 
-/// The command with which a founder lets the mission open without the proofs of its workers.
+/// The command with which a founder lets the mission open although its workers have not proven their readiness.
 pub(super) fn waiver(mission: MissionNumber) -> String {
     format!("redlatch mission answer {} --waive-readiness --reason TEXT", mission.id())
 }
 
-/// What a person must know before they confirm the step.
+/// The step's seats, setup and required workers as rows of label and text, for the person who confirms the step.
 pub(super) fn rows(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     for seat in &terms.seats {

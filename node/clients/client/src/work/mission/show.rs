@@ -1,4 +1,9 @@
-//! The live missions, what one of them waits for, and everything that has happened to one.
+//! Builds the answers of `mission list` (the live missions), `mission next` (what a mission waits for) and `mission
+//! show` (everything that has happened to a mission).
+//!
+//! In this file, `next` is the node's word for what a mission waits for, such as `claim`, `verify` or `judge`. The
+//! journal's `NextAct` explains each word. A *contract* says how a step or branch is proven. Only the mission that has
+//! the *slot* works. The *principal* is the agent on whose behalf workers do a step.
 
 use std::collections::BTreeSet;
 
@@ -37,20 +42,21 @@ impl Client {
         list(client).await
     }
 
-    /// The live missions of an agent, also the one in which workers act for it. The mission with the slot comes first.
+    /// The live missions of an agent, including a mission in which the agent is the principal. The mission with the
+    /// slot comes first.
     pub async fn missions_of(&self, agent: &SubjectId) -> Result<Vec<MissionNumber>, Failure> {
         let mut live = fetch_live(self, None).await?.missions;
         live.sort_by_key(|it| !it.has_slot);
-        let mut own = Vec::new();
+        let mut of_agent = Vec::new();
         for summary in live {
             let number = MissionNumber(summary.mission);
             let is_principal = |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
             let is_agent = summary.agent == agent.as_str();
             if is_agent || (summary.has_slot && fetch_state(self, number).await?.is_some_and(is_principal)) {
-                own.push(number);
+                of_agent.push(number);
             }
         }
-        Ok(own)
+        Ok(of_agent)
     }
 
     /// What a mission waits for: the given one, or else the one that works now.
@@ -122,6 +128,7 @@ async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep,
         _ => it,
     });
     let wait = waiting::fetch(client, &facts.summary, &facts.state, &rules).await;
+    // If the landing of a run waits for persons, they are the ones who must act.
     if answer.next == "run" && !wait.deciders.is_empty() {
         answer.who = wait.deciders.clone();
         answer.command = wait.command.clone();
@@ -199,6 +206,7 @@ pub(super) fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<Subj
 pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let keys = rules.human_keys.iter();
     let founders = keys.filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    // A founder must be allowed to answer in every realm that the mission uses.
     let mut realms = rules.gated_realms();
     realms.retain(|it| mission.scope.places.contains(it));
     let founders =
@@ -206,7 +214,8 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let contract = mission.current_contract();
     let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
     let contacts: &[SubjectId] = if next == "confirm" || is_acceptance { &mission.scope.contacts } else { &[] };
-    // The persons behind the agent and the workers do not judge their work. A stall asks every founder.
+    // The persons behind the agent and the workers must not judge that work. But if the journal has halted the work (a
+    // stall), every founder may answer.
     let mut agents = mission.workers();
     agents.extend(mission.work.principal.iter().chain([&mission.agent]));
     let can_act = |person: &&SubjectId| match next {
@@ -245,7 +254,7 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rule
             let is_in_branch = current_branch(facts).is_some();
             let step = facts.state.current_step().filter(|_| !is_in_branch);
             let step = step.map_or_else(String::new, |it| format!(" --step {}", it + 1));
-            // Without named checks, only the agent knows where its receipt is.
+            // If the branch has no named checks, the agent must pass a gate receipt of its own.
             let evidence = match rules.constitution.checks_of(&branch).next() {
                 Some(_) => "",
                 None => " --evidence RECEIPT",
@@ -270,9 +279,10 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rule
 /// What the agent must name to claim that the contract is fulfilled.
 fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
     let state = &facts.state;
-    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none();
+    // After the last landing, a command must pass on the commit that has landed.
+    let is_after_last_landing = !state.has_open_landing_step() && current_branch(facts).is_none();
     match (contract.method, state.delivery.landed.get(&contract.place)) {
-        (ProofMethod::Command, Some(landed)) if is_last => {
+        (ProofMethod::Command, Some(landed)) if is_after_last_landing => {
             format!("--commit {}", hex::encode(&landed.0))
         }
         (ProofMethod::Command, _) => "--commit HEAD".to_owned(),
@@ -282,18 +292,20 @@ fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
     }
 }
 
-/// The command that repairs a commit which has landed, and on which a step has failed. No later step lands anything.
+/// The command to suggest if a step has failed on the landed commit, and no later step lands anything. It usually opens
+/// a branch that lands a repair. `None` in any other situation.
 fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
     let state = &facts.state;
-    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none() && state.closing.is_none();
+    let is_after_last_landing =
+        !state.has_open_landing_step() && current_branch(facts).is_none() && state.closing.is_none();
     let landed = hex::encode(&state.delivery.landed.get(&contract.place)?.0);
     let has_failed = state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
     let mut steps = facts.brief.steps.iter();
     let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
-    if !is_last || !has_failed {
+    if !is_after_last_landing || !has_failed {
         return None;
     }
-    // No branch may land where the mission needs a review.
+    // A repair would bypass the review that workers' changes need on this ref, so the agent can only give up.
     if facts.brief.steps.iter().any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing()) {
         return Some(format!("redlatch mission give-up {} --reason TEXT", facts.number.id()));
     }
@@ -310,6 +322,7 @@ fn runner_options(contract: &ContractV1) -> String {
     }
 }
 
+/// The current step or branch, in the form of the answer.
 fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<MissionContract> {
     let position = facts.state.path.last();
     let is_proven = position.is_some_and(|it| it.proof.is_some());
@@ -328,13 +341,14 @@ fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<Missio
     }
 }
 
-/// `step` is an index, so the first step has the number 1.
+/// A step in the form of the answer. `step` is an index from 0, but the answer numbers the steps from 1.
 fn shown_step(step: usize, contract: &ContractV1, proven: bool) -> MissionContract {
     let number = u64::try_from(step).unwrap_or(u64::MAX).saturating_add(1);
     MissionContract { step: Some(Decimal(number)), ..shown(contract, proven) }
 }
 
-/// A branch that the journal itself opened has no contract with a text.
+/// A branch in the form of the answer. `contract` is `None` if the journal itself has opened the branch, for a stall or
+/// an undone landing. Such a branch has no texts, so this function supplies them.
 fn shown_branch(branch: &OpenBranchV1, state: BranchState, contract: Option<&ContractV1>) -> MissionContract {
     let (cause, target) = match runs::stall_of(branch) {
         Some(stall) => (runs::stall_words(stall).0, "the last findings"),
@@ -435,7 +449,8 @@ pub(super) async fn fetch_report(
     Ok((answer, brief, events))
 }
 
-/// Everything about a mission. People can read the records of the first `recorded` missions that ended.
+/// Builds the full report about a mission. `live` is `None` if the mission has ended. `recorded` is the number of ended
+/// missions that have been exported, and decides whether this mission's record is `written` or `pending`.
 pub(super) fn report(
     number: MissionNumber,
     brief: &BriefV1,
@@ -504,7 +519,7 @@ fn state_word(live: Option<&v1::LiveMission>, end: Option<&'static str>) -> &'st
     }
 }
 
-/// The current step, then the branches that are open one inside the other.
+/// The current step, then the nested branches that the work has entered.
 fn path(state: &Mission) -> Vec<String> {
     let step = state.current_step().filter(|_| !state.path.is_empty());
     let step = step.map(|it| format!("step {}", it + 1));
@@ -513,7 +528,8 @@ fn path(state: &Mission) -> Vec<String> {
     step.into_iter().chain(branches).collect()
 }
 
-/// The subject that caused an event, or its key if the subject has another one now.
+/// The name of the subject that caused an event. If the signing key is not in the current rules, the key is shown
+/// instead.
 fn author(event: &MissionEventV1, rules: &InForce) -> String {
     match (&event.basis, &event.change) {
         (MissionBasis::Journal, _) => "journal".to_owned(),
@@ -591,7 +607,7 @@ fn note(act: &MissionActV1) -> String {
             Some(older) => format!("supersedes {}: {}", older.id(), brief.goal),
             None => brief.goal.to_string(),
         },
-        // Without a note and without content, there is nothing to name.
+        // For a claim without a note, show its digest, unless that is the digest of empty content.
         MissionActV1::Claim(claim) if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") => {
             format!("digest {}", claim.value)
         }
@@ -636,7 +652,7 @@ pub fn contract_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String
     contracts.map(row).collect()
 }
 
-/// Task and terms of each step and branch that has any, by its position.
+/// For each step or branch that has a task or terms: its name, such as `step 2`, and its rows of label and value.
 pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
     let mut all = Vec::new();
     for contract in answer.steps.iter().chain(&answer.branches) {

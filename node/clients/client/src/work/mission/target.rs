@@ -1,7 +1,9 @@
-//! Reads the target of a contract for a runner: a URL, a ref of a repository, or a file below a folder.
+//! Reads the target of a mission's `read` step: a URL, a ref of a repository, or a file below a folder. A runner calls
+//! this to verify the step, and compares the content with the line that the step's contract expects.
 //!
-//! An agent chose the target. So the runner's configuration names the hosts and the folder that missions may read, or
-//! the person who starts the runner does. There is no default. Redirects are not followed.
+//! An agent chose the target, so the target is not trusted. The runner reads only from the hosts and the folder that
+//! its configuration or its command line allows. By default, no host and no folder is allowed. Redirects are not
+//! followed.
 
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
@@ -24,22 +26,22 @@ use crate::failure::Failure;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a file.
 pub(super) const FILE_BYTES_MAX: u64 = 64 << 20;
-/// The expected value if the target must not exist, and the result if it does not.
+/// The word for a target that does not exist. A contract can expect it, and a runner reports it.
 pub(super) const ABSENT: &str = "absent";
 /// The result if the target exists although it must not.
 const PRESENT: &str = "present";
 
 const FOLDER_HINT: &str = "name the folder that missions may read: `missions.folder` in the configuration, or --folder";
-/// The way out if no runner can prove a step of a mission.
+/// The hint if no runner can prove a step of a mission.
 const REPLACE_HINT: &str = "a step cannot change, so propose a mission that supersedes this one";
 
 /// Where a runner may read.
 pub(crate) struct Sources<'a> {
-    /// The runner's configuration, with the additions of its options.
+    /// What the runner's configuration allows, plus what its command line adds.
     pub(crate) allowed: MissionSources,
     /// Path or URL of the repository, if an option names one.
     pub(crate) repo: Option<&'a str>,
-    /// The only authorities that may have certified the host of a URL. `None` means those of the system.
+    /// A PEM file with the only certificate authorities to trust for a URL. `None` means the system's authorities.
     pub(crate) authority: Option<&'a Path>,
     /// Id of the runner's organism.
     pub(crate) organism: String,
@@ -66,7 +68,7 @@ pub(crate) async fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result
         let text = format!("{target} is not on {place}, which the contract names");
         return Err(Failure::new(ExitCode::Refused, text).hint(REPLACE_HINT));
     }
-    // The agent may have used an earlier build, or another client.
+    // `mission new` makes the same check, but the agent may have proposed with an older version or another client.
     form::check_readback(contract).map_err(|failure| {
         let fault = failure.hint.clone().unwrap_or_default();
         failure.hint(format!("{REPLACE_HINT}: {fault}"))
@@ -101,7 +103,7 @@ fn check_listed(host: &str, hosts: &[String]) -> Result<(), Failure> {
     )))
 }
 
-/// The service behind a URL. Without an `authority`, those of the system may have certified it.
+/// The HTTP client for a URL. It trusts the certificate authorities in `authority`, or else those of the system.
 fn service(url: &str, authority: Option<&Path>) -> Result<HttpService, Failure> {
     if url.starts_with("http://") {
         return HttpService::local(url).map_err(Failure::usage);
@@ -137,7 +139,8 @@ async fn fetch(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Fai
     Ok(Seen { content, source })
 }
 
-/// Refuses a 404 that may only mean that the runner has no login. Forges answer so for everything private.
+/// Accepts a 404 as proof of absence only if the URL is below one of the `public` URLs. Elsewhere, a 404 may only mean
+/// that the runner has no login, because forges answer 404 for everything private.
 fn check_public(url: &str, public: &[String]) -> Result<(), Failure> {
     let covers = |prefix: &String| {
         let rest = url.strip_prefix(prefix.trim_end_matches('/'));
@@ -205,7 +208,7 @@ fn read_file(target: &str, folder: &Path) -> Result<Option<Vec<u8>>, Failure> {
     Ok(Some(file::read_at_most(&path, FILE_BYTES_MAX)?))
 }
 
-/// The real path of a file in the folder. `None` if there is no such file.
+/// The canonical path of `target` in the folder. `None` if there is no such file. Fails if the path leaves the folder.
 fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
     let real = |path: &Path| match path.canonicalize() {
         Ok(path) => Ok(Some(path)),
@@ -221,18 +224,20 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
     };
     let path = root.join(target);
     let found = real(&path)?;
-    // A missing file is absent only if its place is below the folder. A broken link has no place.
+    // Resolve the longest part of the path that exists, and require that it is inside the folder. So a missing file
+    // counts as absent only if it would be inside the folder. A broken symbolic link does not resolve, and is refused.
     let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok());
-    let place = existing.map(real).transpose()?.flatten();
+    let resolved = existing.map(real).transpose()?.flatten();
     let goes_up = Path::new(target).components().any(|it| it == Component::ParentDir);
-    if goes_up || !place.is_some_and(|it| it.starts_with(&root)) {
+    if goes_up || !resolved.is_some_and(|it| it.starts_with(&root)) {
         let text = format!("{target} is not below {}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT));
     }
     Ok(found)
 }
 
-/// What the runner reports: the expected text if one line of the content is exactly that, or else the first line.
+/// What the runner reports: the expected text if one line of the content is exactly that, or else the first line that
+/// is not empty. Missing content gives `absent`, and content that should be absent gives `present`.
 pub(crate) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
     let Some(content) = content else {
         return Text::lossy(ABSENT);
@@ -248,7 +253,8 @@ pub(crate) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
     Text::lossy(lines.find(|line| !line.is_empty()).unwrap_or_default())
 }
 
-/// The value of a claim that says only what the contract expects. The rest of the content may change.
+/// The value of a claim that is only about the expected line, and not about the whole content. Such a claim still holds
+/// if the rest of the content changes.
 pub(crate) fn expected_value(contract: &ContractV1) -> Digest {
     match contract.expected.as_str() {
         ABSENT => Digest::of(b""),

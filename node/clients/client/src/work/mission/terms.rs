@@ -1,7 +1,12 @@
-//! Fills in the terms of a step that runs by itself, and refuses terms under which no run could succeed.
+//! Fills in the terms of a step that workers or a panel do, and refuses terms under which no run could succeed. `brief`
+//! calls this for each step of the file.
 //!
-//! Workers and reviewers only announce their role, capabilities and hosts. So the defaults permit nothing until a person
-//! has read and confirmed them.
+//! The *terms* say who works and who reviews (the *parties*), and which checks, paths, hosts and limits apply. Parties
+//! that the file does not name are chosen from the *crew*: the workers and reviewers, or *services*, that currently ask
+//! the leader for work.
+//!
+//! Each service announces its own role, capabilities and hosts, and nothing proves them. So defaults that come from an
+//! announcement permit nothing until a person has read and confirmed them.
 
 use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
@@ -32,12 +37,14 @@ const START_HINT: &str = "correct the step, or start redlatch-runner with [worke
 pub(super) enum Defaults<'a> {
     /// From the constitution, and from the services that ask for work now.
     Announced(&'a InForce, &'a [v1::CrewMember]),
-    /// From the steps of a proposed mission, because other services may run by now.
+    /// From the steps of a mission that is already proposed. A renewal or a repeated command uses this, because
+    /// different services may be running by then.
     Proposed(&'a [ContractV1]),
 }
 
 impl<'a> Defaults<'a> {
-    /// The proposed step of this phase that follows the `earlier` steps of the file.
+    /// The proposed step that corresponds to the file's next step. `earlier` has the file's steps so far. The proposed
+    /// steps are sorted by phase, so the steps are matched by their position within `phase`. `None` for `Announced`.
     fn proposed(self, phase: StepPhase, earlier: &[ContractV1]) -> Option<&'a ContractV1> {
         let Defaults::Proposed(steps) = self else {
             return None;
@@ -74,6 +81,7 @@ impl StepFile {
         let members: Vec<Option<SubjectId>> = members.collect::<Result<_, _>>()?;
         let chair: Option<SubjectId> = self.chair.as_deref().map(|it| name("chair", it)).transpose()?;
         let repository = &contract.place;
+        // This completes `work`, and gives the members, chair and hosts of the panel.
         let panel = match defaults {
             Defaults::Announced(rules, announced) => {
                 let crew = Crew { rules, members: announced, repository };
@@ -136,7 +144,8 @@ impl StepFile {
     fn check_keys(&self, method: ProofMethod) -> Result<(), Failure> {
         let work = self.work.is_some();
         let panel = self.panel.is_some();
-        // The key, whether the file has it, what it needs, and whether the step has that.
+        // Each row has: the key, whether the step sets the key, the key's precondition in words, and whether the step
+        // meets that precondition.
         let keys = [
             ("work", work, "land, or no method", method == ProofMethod::Landing),
             ("workers", !self.workers.is_empty(), "work", work),
@@ -176,6 +185,8 @@ impl StepFile {
     }
 }
 
+/// Completes the terms from the file (`named`) with the checks and hosts of the `proposed` step. Workers and reviewers
+/// also come from that step, unless the file names them.
 fn staffed_like(named: WorkTermsV1, proposed: WorkTermsV1) -> WorkTermsV1 {
     let either = |named: Vec<SubjectId>, proposed| if named.is_empty() { proposed } else { named };
     WorkTermsV1 {
@@ -187,7 +198,7 @@ fn staffed_like(named: WorkTermsV1, proposed: WorkTermsV1) -> WorkTermsV1 {
     }
 }
 
-/// Keeps the order, in which fallbacks take over.
+/// Parses the names of subjects. The list is not sorted, because fallbacks take over in this order.
 fn subjects(key: &str, values: &[String]) -> Result<Vec<SubjectId>, Failure> {
     values.iter().map(|it| name(key, it)).collect()
 }
@@ -226,7 +237,7 @@ pub(crate) fn reviewers_and_hosts(
 }
 
 impl Crew<'_> {
-    /// Completes the terms that a file names.
+    /// Completes the terms from a file: adds the checks and hosts, and checks or chooses the workers and reviewers.
     fn staff(&self, work: &mut WorkTermsV1, reviewer_needs: &[Name]) -> Result<(), Failure> {
         work.checks = self.rules.constitution.checks_of(&work.branch).map(|it| it.name.clone()).collect();
         if work.checks.is_empty() {
@@ -243,7 +254,8 @@ impl Crew<'_> {
         Ok(())
     }
 
-    /// Members, chair and hosts of the step's panel. Each seat without a name gets another service.
+    /// Members, chair and hosts of the step's panel. `members` has the name for each seat, if the file gives one.
+    /// `chair` has the named chair, or is empty. Each seat and the chair get a different service.
     fn panel(
         &self,
         step: &StepFile,
@@ -261,12 +273,12 @@ impl Crew<'_> {
             });
             seats.collect()
         };
-        // A seat that no service fits gets its own refusal.
+        // Try without a chair first, so that a seat that no service fits gives its own, more exact error.
         candidates(&[])?;
         let named = Vec::from_iter(members.iter().flatten().cloned());
         let needs = step.needs_of(SeatRole::Chair)?;
         let mut chairs = self.choose("chair", chair, |id| self.own_work(id, &named).or_else(|| misfit(id, &needs)))?;
-        // Reviewers come before workers.
+        // Prefer a reviewer to a worker as the chair.
         chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
         let seated = chairs.into_iter().find_map(|chair| {
             let candidates = candidates(std::slice::from_ref(&chair)).ok()?;
@@ -281,7 +293,8 @@ impl Crew<'_> {
         Ok((members, chair, hosts))
     }
 
-    /// The named subjects, or else the services that are ready and fit the post. Never empty.
+    /// Returns the `named` subjects if there are any, and otherwise the services that are ready and suitable. The
+    /// result is never empty. `misfit` says why a subject is unsuitable, and `post` names the role for error messages.
     fn choose(
         &self,
         post: &str,
@@ -307,7 +320,8 @@ impl Crew<'_> {
         if chosen.is_empty() { Err(refuse(text)) } else { Ok(chosen) }
     }
 
-    /// Why a subject cannot serve in one of these roles.
+    /// Why a subject is unsuitable, as the end of a sentence. `None` if it is an enrolled agent of the repository that
+    /// has announced one of the `roles`, and all capabilities in `needs`.
     fn misfit(&self, id: &SubjectId, roles: &[&str], needs: &[Name]) -> Option<String> {
         let mut agents = self
             .rules

@@ -1,5 +1,7 @@
-//! The events of a mission, each with its evidence. A node reports the events, and receipts prove the
-//! intents of the landings.
+//! Builds the timeline of a mission: its events, each with the evidence that belongs to it, such as the intent of a
+//! landing, a runner's signed result, or a log.
+//!
+//! The events are only one node's word. The intents of the landings are proven by receipts.
 
 use redlatch_types::records::{
     BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, MissionReadingV1,
@@ -19,7 +21,7 @@ use crate::intent::frozen::fetch_intent;
 pub struct Timeline {
     /// Steps, branches and budget, and the author of each event.
     pub report: MissionReport,
-    /// One for each event of the report, in the same order.
+    /// One entry for each event of the report, in the same order.
     pub entries: Vec<Entry>,
 }
 
@@ -41,7 +43,7 @@ pub enum Evidence {
     Command {
         /// The repository of the commit and of the log.
         repository: Name,
-        /// The full id. `None` if the agent has claimed only a digest.
+        /// The full id of the commit. `None` if the agent has claimed only a digest.
         commit: Option<String>,
         /// What the runner has signed.
         receipt: Box<GateReceiptV1>,
@@ -88,6 +90,8 @@ impl Client {
     }
 }
 
+/// The log that an event of a worker's run names, with the repository and base commit of that run. `earlier` has the
+/// events before it.
 fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -> Option<Evidence> {
     let digest = runs::log(event)?;
     let packet = earlier.iter().rev().find_map(|it| match &it.change {
@@ -103,6 +107,7 @@ fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -
     Some(Evidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
 }
 
+/// The evidence in a runner's report. `earlier` has the events before the report, and `entries` has their entries.
 fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[Entry]) -> Option<Evidence> {
     Some(match &reading.evidence {
         RunnerEvidence::Readback(it) => Evidence::Readback(ReadbackV1::from_canonical(&it.body.0).ok()?),
@@ -117,7 +122,8 @@ fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[
     })
 }
 
-/// A receipt has only a digest of its commit. Finds that commit among the claimed and the landed ones.
+/// Finds the commit that a gate receipt is about. The receipt has only the digest `candidate`, so this compares it with
+/// the commits that earlier events have claimed or landed.
 fn commit_of(
     candidate: Digest,
     contract: &ContractV1,
@@ -133,6 +139,8 @@ fn commit_of(
     commits.find(|commit| commit_value(contract, commit).is_ok_and(|digest| digest == candidate))
 }
 
+/// The number of the step, counted from 1, that a landing or a runner's report is about. `None` for other events, and
+/// if the step cannot be determined.
 fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> Option<usize> {
     if let MissionChange::Landed(intent) = &event.change {
         return Some(proofs.iter().position(|it| *it == Some(intent.0))? + 1);
@@ -141,7 +149,7 @@ fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> O
         return None;
     };
     let mut equal = (1..).zip(&brief.steps).filter(|(_, it)| **it == reading.contract);
-    // A reading does not tell two equal steps apart.
+    // A runner's report names only the contract, so it is ambiguous if two steps have the same contract.
     match (equal.next(), equal.next()) {
         (Some((number, _)), None) => Some(number),
         _ => None,

@@ -1,4 +1,8 @@
-//! The one sentence that says what a live mission waits for. Every view shows it. Nothing here is proven.
+//! Builds the sentence that says what a live mission waits for, such as "m1 waits for a runner to verify step 2". Every
+//! view of a mission shows this sentence. It relies on the nodes' answers, and checks no receipt.
+//!
+//! The sentence starts from `next`, the node's word for the mission's next act (see the journal's `NextAct`).
+//! The *crew* is the workers and reviewers that currently ask the leader for work.
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::evidence::Missing;
@@ -21,7 +25,8 @@ use crate::in_force::InForce;
 /// How many of the last events are searched for the reason of a failed try.
 const SEARCHED_EVENTS_MAX: usize = 64;
 
-/// What the mission's state does not say. A part is `None` if it does not matter now, or if no node has sent it.
+/// Facts for the sentence that are not in the mission's state. A part is `None` if it does not matter now, or if no
+/// node has sent it.
 #[derive(Default)]
 struct Details {
     /// The workers and reviewers that ask the leader for work.
@@ -30,7 +35,7 @@ struct Details {
     intent: Option<LiveIntent>,
     /// The mission that has the slot, or prepares for it.
     ahead: Option<MissionNumber>,
-    /// What a release lacks.
+    /// For a release, the result that its candidate still lacks, such as a release gate or the review.
     missing: Option<Missing>,
     /// Why the last try has given no verdict.
     failure: Option<String>,
@@ -43,7 +48,8 @@ struct Situation<'a> {
     details: Details,
 }
 
-/// Says who must do what. If a node does not answer, the sentence has fewer details.
+/// Fetches the details that matter now, and says who must do what. If a node does not answer, the sentence has fewer
+/// details.
 pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, rules: &InForce) -> MissionWait {
     let number = MissionNumber(summary.mission);
     let next = summary.next.as_str();
@@ -75,6 +81,8 @@ pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, 
     MissionWait { command: wait.command.map(|it| command_for_person(client.genesis.kind, it)), ..wait }
 }
 
+/// The reason of the latest failed try: a service has given no verdict, or a worker was not ready. Searches backwards
+/// from the event `head`.
 async fn last_failure(client: &Client, number: MissionNumber, head: u64) -> Option<String> {
     for head in (1..=head).rev().take(SEARCHED_EVENTS_MAX) {
         let (_, leaf) = client.leaf(&IndexKey::Mission(number, head)).await.ok()?;
@@ -94,7 +102,7 @@ impl Situation<'_> {
         let undecided = self.details.intent.as_ref().filter(|it| it.waits_for_persons() && !is_red);
         let deciders = undecided.map(|it| self.deciders(it)).unwrap_or_default();
         let (text, command) = match (self.summary.next.as_str(), undecided) {
-            // Persons can answer during a stop.
+            // Persons can answer even during a stop, so their question comes before the RED.
             (next @ ("confirm" | "judge"), _) => {
                 let stop = if is_red { "; a RED also stops the mission" } else { "" };
                 let verb = if next == "confirm" { next } else { "answer" };
@@ -153,12 +161,13 @@ impl Situation<'_> {
         able
     }
 
-    /// Who must do what, if no person is asked.
+    /// Who must do what, if the mission does not wait for a person's confirmation or judgement.
     fn work(&self) -> String {
         let state = self.state;
         let position = self.position();
         let effect = self.effect();
         let crew = Vec::from_iter(self.awaited_crew().iter().map(|it| self.with_condition(it)));
+        // `one` joins the awaited services with "or", and is the mission's agent if there are none. `all` uses "and".
         let one = either(&crew, state.agent.as_str());
         let all = crew.join(" and ");
         let is_voting = |it: &LiveIntent| it.stage == "frozen" && it.decided_by == "AGENT_QUORUM";
@@ -234,7 +243,7 @@ impl Situation<'_> {
         self.announcement(service).map(|it| &it.unready).filter(|it| !it.is_empty())
     }
 
-    /// The name of a service, and what keeps it from its duty.
+    /// The name of a service, followed in parentheses by anything that keeps it from working, such as being offline.
     fn with_condition(&self, service: &SubjectId) -> String {
         let is_stopped = self.rules.grounds.iter().any(|it| it.scopes.contains(&RedScope::Subject(service.clone())));
         let tries = self.failed_tries(service).map(|it| format!("failed {it} of {VERDICT_TRIES_MAX} tries"));
@@ -249,6 +258,7 @@ impl Situation<'_> {
     }
 }
 
+/// Joins the names with "or". Returns `otherwise` if there are no names.
 fn either(names: &[String], otherwise: &str) -> String {
     if names.is_empty() { otherwise.to_owned() } else { names.join(" or ") }
 }

@@ -1,4 +1,9 @@
-//! Follows a mission: its events, and the output of the programs that work for it. Nothing here is proven.
+//! `mission watch`: polls the nodes for a mission's new events, for the output of the programs that work for it, and
+//! for what it waits for. It relies on the nodes' answers, and checks no receipt.
+//!
+//! A worker or reviewer sends the end of its program's output to the leader when it asks for work. That is a *live
+//! log*:
+//! `end` has the latest bytes, and `offset` says how many bytes came before them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -16,9 +21,9 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::logs;
 
-/// Pause between two questions to the nodes.
+/// Pause between two polls of the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// Pause between two questions about the parties, while the mission's state stays the same.
+/// While the mission's state stays the same, the sentence about what it waits for is fetched at most this often.
 const WAIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the leader may take to send the logs. Views go on without them.
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,10 +34,11 @@ pub struct Watch {
     mission: MissionNumber,
     /// Number of the last fetched event.
     head: u64,
-    /// By author and execution id.
+    /// How far each log is read, by the name of its service and the id of its run.
     logs: BTreeMap<(String, Vec<u8>), LogCursor>,
     pending: VecDeque<MissionUpdate>,
-    /// The last sentence, when it was fetched, and for which state.
+    /// The last sentence about what the mission waits for, the time at which it was fetched, and the mission's summary
+    /// at that time.
     wait: Option<(MissionWait, Monotonic, v1::LiveMission)>,
     is_over: bool,
 }
@@ -40,7 +46,9 @@ pub struct Watch {
 /// How far one log is read, in bytes.
 #[derive(Default)]
 struct LogCursor {
+    /// How much of the log has been returned to the caller, or skipped.
     shown: u64,
+    /// The length of the whole log at the last poll.
     received: u64,
 }
 
@@ -96,7 +104,8 @@ async fn live_logs(client: &Client) -> Vec<(String, v1::LiveLog)> {
 }
 
 impl Watch {
-    /// Waits for the next update, also through an outage. The last one has an outcome, or a command for a person.
+    /// Waits for the next update, also through an outage. The last update has the mission's outcome, or a command that
+    /// a person must run. After it, this returns `None`.
     ///
     /// # Errors
     /// [`Failure`] for an error that a retry cannot fix.
@@ -130,7 +139,8 @@ impl Watch {
                 }
             }
         }
-        // An older state could name a question that a person has answered.
+        // Use the state only if it matches the last fetched event. An older state could name a question that a person
+        // has already answered.
         let Some((summary, state)) = live.filter(|(it, _)| it.head == self.head) else {
             return Ok(());
         };
@@ -144,6 +154,7 @@ impl Watch {
                 }
             }
         }
+        // Keep the last sentence if it is recent, and the summary has not changed.
         if self.wait.as_ref().is_some_and(|(_, at, known)| *known == summary && at.elapsed() < WAIT_INTERVAL) {
             return Ok(());
         }
@@ -167,10 +178,11 @@ impl Watch {
 }
 
 impl LogCursor {
-    /// What is new in a log. An unfinished line waits until the log stops growing, a JSON event until it is whole.
+    /// Returns the new text of a log, after a notice if bytes were missed. A line without its line break is held back
+    /// until the log stops growing. An incomplete JSON event is held back until it is complete.
     fn advance(&mut self, log: &v1::LiveLog) -> String {
         let total = log.offset.saturating_add(log.end.len() as u64);
-        // A reviewer can start again for the same run.
+        // A shorter log is a new log, because a reviewer can start again for the same run. Read it from its beginning.
         if total < self.received {
             *self = LogCursor::default();
         }

@@ -1,4 +1,8 @@
-//! Says how a request has ended, or which intent has replaced an ended one, and what to do next.
+//! Describes a landing request that has ended, and says what to do next. Such a request has left the queue, so its
+//! facts come from the journal's leaves.
+//!
+//! A request can have several intents, one after the other. This module also tells the reader of an old intent that the
+//! request has gone on without it.
 
 use std::path::Path;
 
@@ -22,7 +26,8 @@ use crate::lookup::PAGE_LEAVES;
 const LISTED_MAX: usize = 5;
 
 impl Client {
-    /// The last few requests that have ended recently, the newest first. Leaves out what no node shows.
+    /// The last few requests that have ended recently, the newest first. A request that cannot be read from the nodes
+    /// is left out.
     pub async fn ended_requests(&self) -> Vec<QueueEntry> {
         let Ok(client) = self.for_call().await else { return Vec::new() };
         let size = client.signed_status().await.map_or(0, |it| it.record().tree_size);
@@ -39,6 +44,7 @@ impl Client {
 
     pub(super) async fn ended_request(&self, id: Digest, end: &RequestEndV1) -> Result<QueueEntry, Failure> {
         let (agent, request) = self.signed_request(id).await?;
+        // The commit that was built last is in the request's last intent, or else in the job of the failed check.
         let built = match end.intent_optional.filter(|_| end.cause != RequestEnd::CheckFailed) {
             Some(intent) => match Event::from_canonical(&self.leaf(&IndexKey::Frozen(intent)).await?.1) {
                 Ok(Event::Frozen(_, _, intent, _)) => intent.payload.land().cloned(),
@@ -69,7 +75,8 @@ impl Client {
         Ok(QueueEntry { commit, intent, next, ..described(id, &agent, &request, (end.cause.word(), summary)) })
     }
 
-    /// The build whose failed check has ended a request. The check's receipt has only a digest of the commit.
+    /// The landing (base and built commit) on which the check has failed that ended a request. The check's receipt has
+    /// only a digest of the commit, so this searches the journal backwards for the job with that digest.
     pub(crate) async fn failed_build(&self, id: Digest, end: &RequestEndV1) -> Option<LandPayload> {
         let candidate = receipt_in(&end.receipt_optional.as_ref()?.to_canonical())?.release_candidate_digest;
         let (position, _) = self.leaf(&IndexKey::RequestEnded(id)).await.ok()?;
@@ -82,7 +89,8 @@ impl Client {
         build.await
     }
 
-    /// The next step for the reader of an intent, if its request has gone on without it.
+    /// A hint for a user who looks at an intent whose landing request has gone on without that intent. `None` if the
+    /// intent has no request, if it is still the request's intent, or if the nodes do not answer.
     pub(crate) async fn replacement_hint(&self, intent: &SovereignActionIntentV1) -> Option<String> {
         let id = intent.request_optional.as_ref()?.request_id;
         let digest = intent.digest();

@@ -1,4 +1,5 @@
-//! The titles of requested commits. The journal has only their ids, so git must supply them.
+//! Finds the titles of the commits in the landing queue, for display. The journal has only the ids of the commits, so
+//! the titles are read with git.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,13 +12,15 @@ use crate::checkout::source;
 use crate::client::Client;
 use crate::git::{Git, ObjectId};
 
-/// A list does not wait longer for one call of git. A test must not depend on the speed of its machine.
+/// Time limit for one call of git, so that a slow repository does not hold up the display of the queue. In tests the
+/// limit is long, because a test must not depend on the speed of its machine.
 const GIT_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 600 } else { 3 });
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 impl Client {
     /// The shortened title of each requested commit, by its id. Reads the current clone, and then the configured
-    /// repository. Leaves out the commits that git does not find soon. Agents have written these texts.
+    /// repository. Leaves out the commits that git does not find in time. The titles are untrusted, because agents have
+    /// written them.
     pub async fn commit_titles(&self, entries: &[QueueEntry]) -> BTreeMap<String, String> {
         let heads = Vec::from_iter(entries.iter().map(|it| it.head.as_str()));
         let mut titles = read(&Git::in_folder(Path::new(".")), &heads).await;
@@ -34,6 +37,7 @@ impl Client {
     }
 }
 
+/// The titles of those `commits` that this repository has, by commit id.
 async fn read(git: &Git, commits: &[&str]) -> BTreeMap<String, String> {
     if commits.is_empty() {
         return BTreeMap::new();
@@ -46,7 +50,7 @@ async fn read(git: &Git, commits: &[&str]) -> BTreeMap<String, String> {
     lines.map(|(id, title)| (id.to_owned(), title.trim_end().to_owned())).collect()
 }
 
-/// Fetches the commits without their files and parents, into a temporary repository.
+/// Fetches the commits without their files and parents, into a temporary repository, and reads their titles.
 async fn fetch(address: &str, commits: &[&str]) -> Option<BTreeMap<String, String>> {
     let (_, format) = ObjectId::of_bytes(&hex::decode(commits.first()?).ok()?)?;
     let folder = tempfile::tempdir().ok()?;

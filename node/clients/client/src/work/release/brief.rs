@@ -1,4 +1,9 @@
-//! Reads the brief of a release, and fills in what the file leaves out.
+//! Reads the brief of a release from its TOML file, and turns it into the release's *terms*: its gates (named tests),
+//! its runners and reviewers, and where it is published.
+//!
+//! What the file leaves out comes from one of two sources. If the organism has an evidence rule, persons
+//! have *ratified* the terms in that rule, and the file must agree with them. Otherwise the defaults are the organism's
+//! current repository, effector, runners and reviewers.
 
 use std::path::Path;
 
@@ -29,16 +34,16 @@ const GUIDE: &str = "docs/guides/releases.md explains the brief";
 pub(super) struct Brief {
     /// Name of the product, and of the effector's action. Required.
     name: String,
-    /// The command that builds, in one line. It runs in a fresh checkout with `$REDLATCH_VERSION`; without `builders`,
-    /// with your account and variables. Without it, the files must be below the current folder already.
+    /// The command that builds, in one line. It runs in a fresh checkout with `$REDLATCH_VERSION`. Without `builders`,
+    /// it runs with your account and variables. Without `build`, the files must be below the current folder already.
     pub(super) build: Option<String>,
-    /// How many runners build the release, and must get the same bytes. Default: the agent builds.
+    /// How many runners build the release. All of them must get the same bytes. Default: the agent builds.
     builders: Option<u64>,
     /// Paths of the released files. A file's name may have `*` and `?`. Required.
     pub(super) artifacts: Vec<String>,
     /// Path of a CycloneDX or SPDX document. Required.
     pub(super) sbom: String,
-    /// Path of a text that says how to go back. Required.
+    /// Path of a text that says how to undo the release. Required.
     pub(super) rollback_plan: String,
     /// The release gates, in the order in which they run. Required.
     gates: Vec<Gate>,
@@ -46,7 +51,7 @@ pub(super) struct Brief {
     threats: Vec<String>,
     /// The release gate that rehearses upgrade and rollback. Default: `rehearsal`.
     rehearsal: Option<String>,
-    /// Name of the claim that every release gate has passed, and stable has the candidate. Default: `final`.
+    /// Name of the claim that every release gate has passed and that the candidate is in stable. Default: `final`.
     final_gate: Option<String>,
     /// The repository in which the commit must have landed. Default: the only one.
     repository: Option<String>,
@@ -54,12 +59,12 @@ pub(super) struct Brief {
     branch: Option<String>,
     /// The effector's realm. Default: the only one.
     realm: Option<String>,
-    /// The runners whose gate receipts count. Default: all of the repository.
+    /// The runners whose gate receipts count. Default: all runners of the repository.
     runners: Vec<String>,
     /// One of these must approve, and none may object. Default: up to 8 that are ready.
     reviewers: Vec<String>,
-    /// The providers that see the code. With this key, named reviewers need not run yet. Default: what the reviewers
-    /// announce.
+    /// The hosts of the providers that see the code. With this key, named reviewers need not be running yet. Default:
+    /// what the reviewers announce.
     hosts: Option<Vec<String>>,
     /// Seconds for each release gate and for the review. Default: 1800.
     time_limit: Option<u64>,
@@ -110,7 +115,9 @@ pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
 }
 
 impl Gate {
-    /// The metric of a gate that has a key of a specification. The defaults are those for an agent.
+    /// The metric of a gate that measures an error rate. The keys `corpus`, `cases` and `error_bound` form the
+    /// metric's *specification*. `cases` and `error_bound` default to the values that an agent's track record must
+    /// meet.
     fn metric_with_spec(&self) -> Result<GateMetricV1, Failure> {
         let invalid = |cause: &str| Failure::usage(format!("release gate {}: {cause}", self.name)).hint(GUIDE);
         let (Some(metric), Some(corpus), None) = (&self.metric, &self.corpus, self.at_least.or(self.at_most)) else {
@@ -154,7 +161,8 @@ impl Gate {
     }
 }
 
-/// Below their level, the journal refuses specifications without naming the cause.
+/// Refuses a gate with a corpus if the feature level is too low for it. The journal would refuse it too, but without
+/// naming the cause.
 fn check_specs(terms: &ReleaseTermsV1, rules: &InForce) -> Result<(), Failure> {
     if terms.has_specs_known_at(rules.feature_level) {
         return Ok(());
@@ -163,7 +171,8 @@ fn check_specs(terms: &ReleaseTermsV1, rules: &InForce) -> Result<(), Failure> {
     Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"))
 }
 
-/// The name in the file, or else the only one of `known`.
+/// Chooses among the `known` names: the `given` one if the file has the key, or else the only known name. Fails if the
+/// given name is unknown, or if there is no single name to choose.
 fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
     let all = Vec::from_iter(known.iter().map(|it| it.as_str())).join(", ");
     if let Some(given) = given {
@@ -177,7 +186,8 @@ fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name,
     }
 }
 
-/// Says why a path of a brief names no file. Only its last part is a pattern, and that matches no hidden file.
+/// Says why a path in a brief can never match a file. `None` if it can. Only the last part of a path may have
+/// wildcards, and hidden files never match.
 fn file_flaw(path: &str) -> Option<String> {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     let cause = if folder.contains(['*', '?']) {
@@ -200,7 +210,7 @@ impl Brief {
             }
             other => other.into(),
         })?;
-        // The shell would go on after a line that fails.
+        // Refuse a command of several lines, because the shell would go on after a line that fails.
         if let Some(build) = &brief.build {
             one_line("build", build)?;
         }
@@ -218,7 +228,7 @@ impl Brief {
         }
     }
 
-    /// Refuses before the build a pattern that no file can match after it.
+    /// Refuses a path that can never match a file, so that the mistake shows before the build.
     fn check_files(&self) -> Result<(), Failure> {
         let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
         let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
@@ -254,7 +264,7 @@ impl Brief {
         }))
     }
 
-    /// Replaces the defaults by what the file names.
+    /// Overwrites the default `terms` with the values that the file sets, and validates the result.
     pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
         terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
         terms.build_optional = self.builders.map(|it| self.build_by(it)).transpose()?;
@@ -280,7 +290,7 @@ impl Brief {
             terms.branch.reference = one_line("branch", &full_ref(branch.trim()))?;
         }
         if let Some(hosts) = &self.hosts {
-            // An earlier brief can have any name here.
+            // Fall back to plain names, because older briefs could have any name here, and not only a valid host.
             terms.hosts = endpoint::parse_all(hosts).or_else(|_| names("hosts", hosts))?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
@@ -299,7 +309,7 @@ impl Brief {
         let realm = chosen("realm", self.realm.as_deref(), realms)?;
         let named: Vec<SubjectId> = names("reviewers", &self.reviewers)?;
         let (reviewers, hosts) = if named.is_empty() || self.hosts.is_none() {
-            let crew = client.ask(async |left| client.nodes.crew(left).await).await?;
+            let crew = client.ask(async |time_left| client.nodes.crew(time_left).await).await?;
             reviewers_and_hosts(rules, &crew.members, &repository, &named)?
         } else {
             (named, Vec::new())
@@ -333,7 +343,8 @@ impl Brief {
         }
     }
 
-    /// The terms for a candidate of this agent. Refuses before the build what the journal would refuse after it.
+    /// The terms for a candidate of this agent. Terms that the journal would refuse after the build are refused here,
+    /// before it.
     pub(super) async fn terms_for(
         &self,
         client: &Client,
@@ -342,7 +353,8 @@ impl Brief {
     ) -> Result<ReleaseTermsV1, Failure> {
         let terms = match &rules.constitution.evidence_optional {
             Some(rule) => self.ratified(&rule.releases)?,
-            // Runners build only what persons have ratified, so this always refuses.
+            // Runners build only what persons have ratified. Without an evidence rule nothing is ratified, so this call
+            // always fails.
             None if self.builders.is_some() => self.ratified(&[])?,
             None => self.terms(client, rules).await?,
         };
@@ -365,14 +377,15 @@ impl Brief {
         Ok(terms)
     }
 
-    /// The terms of the evidence rule, unless the file contradicts them.
+    /// The ratified terms of this product, from the `releases` of the evidence rule. Fails if the rule does not list
+    /// the product, or if the file contradicts those terms.
     pub(super) fn ratified(&self, releases: &[ReleaseTermsV1]) -> Result<ReleaseTermsV1, Failure> {
         let name = self.name()?;
         let cause = match releases.iter().find(|it| it.name == name) {
             Some(fixed) => match self.applied_to(fixed.clone())? {
-                own if own == *fixed => return Ok(own),
-                own if own.gates != fixed.gates => "has other gates for the",
-                own if own.build_optional != fixed.build_optional => "has another build for the",
+                from_file if from_file == *fixed => return Ok(from_file),
+                from_file if from_file.gates != fixed.gates => "has other gates for the",
+                from_file if from_file.build_optional != fixed.build_optional => "has another build for the",
                 _ => "has other parties or settings for the",
             },
             None => "does not list the",

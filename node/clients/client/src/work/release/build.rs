@@ -1,4 +1,10 @@
-//! Builds a landed commit once, describes its files in a manifest, and gives them to the effector.
+//! The first step of `release new`: builds a landed commit once, describes its files in a manifest, and sends the files
+//! to the effector.
+//!
+//! The brief selects one of three ways. With `builders`, runners build (see `order`). With only `build`, this process
+//! runs the command in a fresh checkout. With neither, the files must exist already. Besides the artifacts, a release
+//! has an SBOM (the list of its components), a rollback plan, and a *provenance*, which this module writes to say how
+//! the files were built.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -61,7 +67,7 @@ pub(super) async fn candidate(
     let agent = &signer.subject.subject_id;
     let terms = brief.terms_for(client, &rules, agent).await?;
     let store = Store::of(client, &terms.realm).await?;
-    // Finds a missing action before the build.
+    // Ask the effector for the action that promotes this release. If it has none, this fails before the build.
     let definition_digest = store.promoter(&terms.name).await?;
     let source = request.source.as_path();
     let (commit_id, format) = &commit;
@@ -74,7 +80,7 @@ pub(super) async fn candidate(
     let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let url = clone::url(&clone, &remote.address);
-    // Refuses a branch that is not protected.
+    // The head is not needed. The call fails if the branch is not protected.
     client.protected_head(&terms.branch).await?;
     let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
     if terms.build_optional.is_some() {
@@ -153,7 +159,8 @@ fn fetch_landed(
     if git.has_landed(&id, &head)? { Ok(git) } else { Err(not_landed(&commit.to_string(), branch)) }
 }
 
-/// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.
+/// Runs the build in `tree`. The output is read from a file and not from a pipe, because a daemon that the build starts
+/// would keep a pipe open.
 async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Reporter) -> Result<(), Failure> {
     let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot run the build: {error}"));
     let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
@@ -190,14 +197,14 @@ async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Re
     }
 }
 
-/// The artifacts below `root`, and then the SBOM and the rollback plan.
+/// Finds and hashes the brief's files below `root`. Returns the artifacts, and the pair of SBOM and rollback plan.
 pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
-    let one = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
+    let single_file = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
         Ok([path]) => described(path),
         Err(_) => Err(Failure::usage(format!("{key}: several files match {pattern}"))),
     };
-    let sbom = one("sbom", &brief.sbom)?;
-    let plan = one("rollback_plan", &brief.rollback_plan)?;
+    let sbom = single_file("sbom", &brief.sbom)?;
+    let plan = single_file("rollback_plan", &brief.rollback_plan)?;
     let (_, sbom_path) = &sbom;
     let (_, plan_path) = &plan;
     let content = String::from_utf8_lossy(&file::read_at_most(sbom_path, SBOM_BYTES_MAX)?).to_ascii_lowercase();
@@ -214,7 +221,8 @@ pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found;
     Ok((paths.into_iter().map(described).collect::<Result<_, _>>()?, [sbom, plan]))
 }
 
-/// The files that a path means, whose last part is a pattern. As in a shell, hidden files do not match.
+/// The files below `root` that match `path`. Only the last part of the path is a pattern. As in a shell, hidden files
+/// do not match. Fails if no file matches, and then names the brief's `key`.
 fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |it| it + 1));
     let pattern = Pattern::new(name).ok();
@@ -235,9 +243,10 @@ fn stored(statement: &Value, path: PathBuf) -> Result<Found, Failure> {
     described(path)
 }
 
+/// Finds the name, size and digest of a file. Refuses an empty file, and a pointer of Git LFS.
 fn described(path: PathBuf) -> Result<Found, Failure> {
     let name = word("the file", &path.file_name().unwrap_or_default().to_string_lossy())?;
-    // A pipe or a device has no size either.
+    // A pipe or a device also has the size 0, so it is refused like an empty file.
     let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
     if bytes == 0 {
         return Err(Failure::usage(format!("the file {name} is empty")));
@@ -250,7 +259,7 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
     Ok((ReleaseFileV1 { name, digest, bytes }, path))
 }
 
-/// A version, or the name of a file.
+/// Checks that a text is allowed in a manifest as a version or a file name. `what` names the text in the error.
 pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
     let word = Text::new(text).ok().filter(ManifestV1::accepts_word);
     word.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))

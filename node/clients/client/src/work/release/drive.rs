@@ -1,4 +1,8 @@
-//! Does the agent's part of a release. Each act follows from the journal's state, so an outage only delays it.
+//! Does the agent's part of a release after the build: stores the readiness record, proposes each promotion, and ends
+//! the mission. `release new` stays in this loop until the candidate is in the requested channel.
+//!
+//! Each *turn* of the loop fetches the release's `Stage`, and either acts or waits. Every act follows from the
+//! journal's state, so an outage only delays it.
 
 use std::time::Duration;
 
@@ -19,24 +23,26 @@ use crate::intent;
 use crate::progress::Reporter;
 use crate::work::mission::Act;
 
-/// The pause between two looks grows from the first to the second while nothing changes.
+/// The shortest and the longest pause between two polls. The pause grows while nothing changes.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
 
 struct Driver<'a> {
     mission: MissionNumber,
     manifest: ManifestV1,
     request: &'a NewRelease,
-    /// The last promotion that this call has seen open. Only a repeat of the call tries again after its failure.
+    /// The last promotion that this call has proposed, or has seen open. If that promotion fails, the call fails too,
+    /// and only a repeated call proposes the promotion again.
     watched: Option<IntentDigest>,
 }
 
+/// The result of one turn of the loop. `Waiting` has the text that tells the user what the release waits for.
 enum Turn {
     Acted,
     Waiting(String),
     Done,
 }
 
-/// Returns once the requested channel has the candidate.
+/// Returns once the candidate has been promoted to the requested channel.
 pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &NewRelease) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
     let mut driver = Driver { mission, manifest, request, watched: None };
@@ -76,7 +82,7 @@ pub(super) fn is_temporary(failure: &Failure) -> bool {
         || matches!(failure.refusal, Some(Refusal::StaleHead | Refusal::TooEarly | Refusal::SentinelRequired))
 }
 
-/// A client that reports no event ids: a repeat of the release needs none.
+/// A client that reports no progress. It would otherwise print event ids, which a repeated `release new` does not need.
 fn silent(client: &Client) -> Client {
     client.with_reporter(Reporter::default())
 }
@@ -98,6 +104,7 @@ impl Driver<'_> {
     async fn turn(&mut self, client: &Client, stage: Stage) -> Result<Turn, Failure> {
         let mission = self.mission;
         let to = self.request.to;
+        // If only canary is requested, stop once the candidate is there, although the mission stays open.
         if to == ReleaseChannel::Canary
             && candidates(client).await?.iter().any(|it| it.mission == mission && it.promoted.contains_key(&to))
         {
@@ -112,7 +119,7 @@ impl Driver<'_> {
             Stage::Ready(head) => silent(client).ready_release(mission, head).await?,
             Stage::Promote(channel, earlier) => {
                 if let Some(earlier) = earlier {
-                    self.leave(client, earlier).await?;
+                    self.clear_earlier_promotion(client, earlier).await?;
                 }
                 self.watched = Some(self.promote(client, channel).await?);
             }
@@ -138,10 +145,13 @@ impl Driver<'_> {
         Ok(Turn::Acted)
     }
 
-    /// Makes room for another promotion, or fails with the reason why this one has ended.
-    async fn leave(&self, client: &Client, earlier: Unpromoted) -> Result<(), Failure> {
+    /// Handles an earlier promotion that has ended without an effect. Returns `Ok` if a new promotion may be proposed,
+    /// because the earlier one was only outdated, or had ended before this call saw it. Otherwise fails with its
+    /// reason.
+    async fn clear_earlier_promotion(&self, client: &Client, earlier: Unpromoted) -> Result<(), Failure> {
         let Unpromoted { intent, reason, is_outdated } = earlier;
-        // A refused intent would wait until it expires. For all others the journal refuses this.
+        // Withdraw the intent, because a refused intent would otherwise stay open until it expires. For any other ended
+        // intent the journal refuses the withdrawal, so the result is ignored.
         let _ = silent(client).withdraw(intent, &reason, None).await;
         if is_outdated || self.watched != Some(intent) {
             client.reporter().notice(format!("proposing again after this {reason}"));
@@ -163,7 +173,7 @@ impl Driver<'_> {
         let (signer, rules) = client.signer().await?;
         let resource = self.manifest.terms.resource(channel);
         let id = ResourceRef::External(resource.clone()).id();
-        let old = client.ask(async |left| client.nodes.resource(id, left).await).await?.head;
+        let old = client.ask(async |time_left| client.nodes.resource(id, time_left).await).await?.head;
         let payload = ActionPayload::ReleasePromote(SwapPayload {
             resource,
             old: Bytes(old.unwrap_or_default()),
@@ -172,10 +182,10 @@ impl Driver<'_> {
         let now = client.signed_status().await?.record().state_time;
         let mut proposal = intent::proposal(&signer, &rules, payload, None, now)?;
         proposal.mission_id_optional = Some(self.mission.id());
-        // A used or expired grant must not keep persons from deciding.
+        // Name the grant only if it is still usable. A used-up or expired grant would keep persons from deciding.
         let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
         proposal.applicable_grant_id = grant.filter(|it| rules.allows_more(it, now)).map(|it| it.id());
-        // Only in this mode can a grant take the place of persons.
+        // Only in the mode FULL_AUTONOMY can a grant take the place of persons for a promotion.
         let is_autonomous = proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
         client.measure_for(&proposal.payload, !is_autonomous).await?;
         let submitted =

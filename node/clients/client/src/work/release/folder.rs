@@ -1,11 +1,13 @@
-//! Writes the folder of a release, and verifies it with only a trust policy.
+//! Writes the folder of a release (`--out`), and verifies such a folder offline, with only a trust policy. The folder
+//! has:
 //!
 //! ```text
 //!   manifest.json   for people and tools      files/NAME      receipts/POSITION-KIND.tlog-proof
 //! ```
 //!
-//! The check takes the manifest from a receipt. A left-out objection hides nothing, because the journal promotes no
-//! candidate that has one.
+//! The verification takes the manifest from a receipt, and only compares `manifest.json` with it. A forger gains
+//! nothing by leaving out the receipt of a reviewer's objection: the journal never promotes a candidate with an
+//! objection, so the receipt of the promotion would be missing too.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -35,7 +37,7 @@ pub(super) const FILES: &str = "files";
 const RECEIPTS: &str = "receipts";
 const RECEIPT_ENDING: &str = "tlog-proof";
 
-/// The entries of a folder, ascending. A missing folder has none.
+/// The entries of a folder, ascending. Empty if the folder is missing.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let listed = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::from_iter(listed.map(|it| it.path()));
@@ -60,13 +62,14 @@ fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
     path.is_file() && read() == Some(serde_json::json!(shown(manifest)))
 }
 
-/// The folder's `files`, if these are exactly the manifest's.
+/// The path of the subfolder `files`, if it contains exactly the manifest's files.
 pub(super) fn intact_files(folder: &Path, manifest: &ManifestV1) -> Option<PathBuf> {
     Some(folder.join(FILES)).filter(|it| blocking(|| check_files(it, manifest)).is_ok())
 }
 
 impl Client {
-    /// Writes the manifest, the files and the receipts of a release into a folder that is new, empty, or this candidate's.
+    /// Writes the manifest, the files and the receipts of a release into a folder. The folder must be new or empty, or
+    /// have an earlier copy of the same candidate.
     ///
     /// # Errors
     /// [`Failure`] if the folder has other content, or if the nodes or the effector do not answer.
@@ -98,7 +101,8 @@ impl Client {
         }
         let files = folder.join(FILES);
         create(&files)?;
-        // New receipts need no effector, which may have dropped the files by now.
+        // Fetch the files only if the folder lacks them. So the receipts can be updated even after the effector has
+        // deleted its copies.
         if intact_files(folder, &manifest).is_none() {
             client.fetch_release_files(&manifest, &files).await?;
         }
@@ -128,6 +132,7 @@ fn invalid(reason: impl std::fmt::Display) -> Rejection {
     Rejection::Invalid(format!("invalid release: {reason}"))
 }
 
+/// Verifies each receipt, finds the manifest among them, replays their events, and then compares the files.
 fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
     let mut leaves = BTreeMap::new();
     let mut origin = String::new();
@@ -168,7 +173,8 @@ fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<Veri
     Ok(VerifiedRelease { valid: true, origin, has_rule: record.has_rule, release: record.report("verified", None) })
 }
 
-/// Checks that a folder has exactly the manifest's files. Another file there would look verified.
+/// Checks that a folder has exactly the manifest's files. An additional file is refused, because a user would take it
+/// for verified.
 fn check_files(folder: &Path, manifest: &ManifestV1) -> Result<(), Rejection> {
     let mut others = entries(folder);
     for listed in manifest.files() {

@@ -1,4 +1,8 @@
-//! Orders a build from the runners, and waits for their manifest. The journal compares that manifest with theirs.
+//! The agent's side of a release that runners build: puts a *build order* into the journal, and waits for the runners'
+//! manifest. `sandboxed` is the runners' side.
+//!
+//! The manifest is read from one node, without a proof. That is enough, because the journal later compares the manifest
+//! in the agent's mission with the manifest that the runners have signed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -28,7 +32,7 @@ const BUILD_AGAIN: &str = "remove the cause; a repeat of this command builds a n
 pub(super) async fn builds(client: &Client) -> Result<Vec<ReleaseBuild>, Failure> {
     let client = &client.for_call().await?;
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
-    let answer = client.ask(async |left| client.nodes.evidence(request, left).await).await?;
+    let answer = client.ask(async |time_left| client.nodes.evidence(request, time_left).await).await?;
     decode_all(&answer.builds).map_err(unreadable)
 }
 
@@ -48,7 +52,8 @@ async fn place(client: &Client, agent: &SubjectId, order: BuildOrderV1) -> Resul
     }
 }
 
-/// The build of an order, unless it has failed or cannot go on. `url` is the repository with the logs.
+/// The current state of the ordered build. Fails if the build is void or has failed, or if a stop covers it. `url` is
+/// the repository from which the log of a failed build is read.
 async fn progress(client: &Client, order: &BuildOrderV1, url: &str) -> Result<ReleaseBuild, Failure> {
     let build = builds(client).await?.into_iter().find(|it| it.order == *order).ok_or_else(|| {
         let text = "the build is void, after a stop of its runner, a change of the evidence rule or a later order";
@@ -64,7 +69,7 @@ async fn progress(client: &Client, order: &BuildOrderV1, url: &str) -> Result<Re
     if reach.meets(grounds.iter().flat_map(|it| &it.scopes)) { Err(stopped()) } else { Ok(build) }
 }
 
-/// Returns the candidate once enough runners have built it.
+/// Places the order, and returns the candidate's manifest once enough runners have built it.
 pub(super) async fn built(
     client: &Client,
     agent: &SubjectId,
@@ -81,13 +86,13 @@ pub(super) async fn built(
                 if let Some(manifest) = build.built().filter(|it| it.order() == order) {
                     return Ok(manifest.clone());
                 }
-                let mut others = order.terms.runners.clone();
-                others.retain(|it| !build.builders.contains(it));
+                let mut remaining_runners = order.terms.runners.clone();
+                remaining_runners.retain(|it| !build.builders.contains(it));
                 format!(
                     "waiting for build {} of {} on {}",
                     build.builders.len() + 1,
                     order.terms.builders(),
-                    join(&others)
+                    join(&remaining_runners)
                 )
             }
             Err(failure) if is_temporary(&failure) => failure.text,

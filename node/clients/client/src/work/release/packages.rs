@@ -1,6 +1,8 @@
 //! Reads the builds in a verified release of redlatch itself, and compares packages with that release.
 //!
-//! A release names packages, but a party reports the SHA-256 of its program. So each program is hashed in its package.
+//! Here a *build* is the SHA-256 of one program, which is how a running node, verifier, sentinel or actuator reports
+//! what it runs. The manifest of a release has only the hashes of whole Debian packages. So this module extracts each
+//! program from its package, and hashes it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,13 +19,14 @@ use crate::answer::{ReleaseFile, ReleaseManifest, ReleasedBuilds};
 use crate::failure::Failure;
 use crate::receipt::Rejection;
 
-/// The name of the release. Another product has other gates, so its files do not count, whatever their names are.
+/// The product name that the release must have. The release of another product has passed other release gates, so its
+/// files are not accepted, even if they are named like redlatch's packages.
 const PRODUCT: &str = "redlatch";
 /// The roles whose parties report their builds.
 const ROLES: [&str; 4] = ["node", "verifier", "sentinel", "actuator"];
 
-/// Verifies the folder of a stable release of redlatch, and returns its builds. Compares each package of redlatch in the
-/// folder `packages` with it. Asks no node, and runs nothing of the release.
+/// Verifies the folder of a stable release of redlatch, and returns its builds. If `packages` is given, also compares
+/// each package of redlatch in that folder with the release. Asks no node, and runs nothing of the release.
 ///
 /// # Errors
 /// [`Failure`] if the policy rejects the release, if it lacks an evidence rule or a program, or if `packages` has no
@@ -64,6 +67,7 @@ fn packages_of(manifest: &ReleaseManifest) -> impl Iterator<Item = &ReleaseFile>
     manifest.files.iter().filter(|it| it.kind == "artifact" && is_package(&it.name))
 }
 
+/// For each role, the SHA-256 of its program in each of its packages. Every role in `ROLES` must have a package.
 fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, Vec<String>>, Failure> {
     if manifest.name != PRODUCT {
         return Err(Failure::usage(format!("this is a release of {}, and not of {PRODUCT}", manifest.name)));
@@ -83,7 +87,8 @@ fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, V
     Ok(builds)
 }
 
-/// Reads a private copy of the package, because the folder can change after its verification.
+/// The SHA-256 of a program in a package. This works on a private copy of the package, and checks the copy's hash
+/// again, because the folder can change after its verification.
 fn build_in(files: &Path, package: &ReleaseFile, program: &str) -> Result<Digest, Failure> {
     let temporary = || tempfile::NamedTempFile::new().map_err(FileError::io("create a file in", &std::env::temp_dir()));
     let source = files.join(&package.name);
@@ -100,11 +105,11 @@ fn build_in(files: &Path, package: &ReleaseFile, program: &str) -> Result<Digest
     Ok(file::digest_file(extracted.path())?)
 }
 
-/// Writes only to `out`, so no path in the package reaches the disk.
+/// Extracts `/usr/bin/PROGRAM` from a Debian package into `out`. No file is created at a path that the package names.
 fn extract(package: &Path, program: &str, out: &fs::File) -> io::Result<()> {
     let run = |command: &mut Command, out: &fs::File| -> io::Result<()> {
         let status = command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(Stdio::null()).status()?;
-        // For a link, tar succeeds and writes nothing.
+        // Also require some output, because tar succeeds and writes nothing if the path is a link.
         if status.success() && out.metadata()?.len() > 0 {
             Ok(())
         } else {
@@ -116,7 +121,8 @@ fn extract(package: &Path, program: &str, out: &fs::File) -> io::Result<()> {
     run(Command::new("tar").arg("-xOf").arg(archive.path()).arg(format!("./usr/bin/{program}")), out)
 }
 
-/// The packages in a folder that the release does not have with this name and these bytes.
+/// The names of the packages in a folder that are not in the release, or have different bytes there. `released` has the
+/// SHA-256 of each released package, by name.
 fn differing(folder: &Path, released: &BTreeMap<String, String>) -> Result<Vec<String>, Failure> {
     let names = entries(folder).into_iter().filter_map(|it| Some(it.file_name()?.to_string_lossy().into_owned()));
     let names = Vec::from_iter(names.filter(|it| is_package(it)));

@@ -1,4 +1,8 @@
-//! What the journal's leaves say about one candidate. `release show` and the offline check read them by the same rules.
+//! Collects what the journal's leaves say about one release candidate: its builds, the results of its release gates,
+//! its reviews and its promotions.
+//!
+//! `release show` gets the leaves from a node, and `release verify` gets them from the receipts in a folder. Both pass
+//! them to `Record::add`, so the same rules apply.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +26,7 @@ use crate::work::mission::facts::fetch_events;
 /// A candidate with the details of its results.
 pub(super) struct Record {
     pub(super) candidate: Candidate,
-    /// Position and kind of each leaf that it has taken.
+    /// Position and kind of each leaf that `add` has accepted.
     pub(super) leaves: Vec<(u64, &'static str)>,
     /// Whether an evidence rule applied to the last proposed promotion.
     pub(super) has_rule: bool,
@@ -45,9 +49,10 @@ impl Record {
         }
     }
 
-    /// Takes a leaf about exactly this candidate. The freeze of a promotion must come before its outcome.
+    /// Adds a leaf, or refuses it if it is not about exactly this candidate. The leaf that freezes the intent of a
+    /// promotion must be added before the leaf with the promotion's outcome.
     pub(super) fn add(&mut self, position: u64, event: &Event) -> Result<(), Refusal> {
-        let other = Refusal::CandidateMismatch;
+        let mismatch = Refusal::CandidateMismatch;
         let kind = match event {
             Event::Evidence(act, origin) => {
                 let signer = &origin.subject_id;
@@ -61,7 +66,7 @@ impl Record {
                 act.word()
             }
             Event::Frozen(digest, _, intent, _) => {
-                self.proposed.insert(*digest, self.channel_of(intent).ok_or(other)?);
+                self.proposed.insert(*digest, self.channel_of(intent).ok_or(mismatch)?);
                 self.has_rule = intent.measured_optional.as_ref().is_some_and(|it| it.has_rule);
                 "intent"
             }
@@ -71,15 +76,16 @@ impl Record {
                     self.candidate.promoted.insert(channel, intent);
                     channel.word()
                 }
+                // The first event of the mission has the brief, which contains the manifest.
                 _ if it.head == 1 => {
                     if let MissionBasis::Command(origin) = &it.basis {
                         self.proposer = Some(origin.subject_id.clone());
                     }
                     "manifest"
                 }
-                _ => return Err(other),
+                _ => return Err(mismatch),
             },
-            _ => return Err(other),
+            _ => return Err(mismatch),
         };
         self.leaves.push((position, kind));
         Ok(())
@@ -175,7 +181,11 @@ pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
     }
 }
 
-/// The keys of the results. While the state keeps the candidate, it says which of them a stop of their signer has voided.
+/// The index keys of the leaves with the candidate's builds, gate results and reviews.
+///
+/// A stop of a runner or reviewer voids its results, but their leaves remain. `kept` is the candidate in the nodes'
+/// state, which has only the valid results, so only their keys are returned. If the state does not have the candidate,
+/// all possible keys are returned.
 fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Candidate>) -> Vec<IndexKey> {
     let terms = &manifest.terms;
     let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.gates.contains_key(name));
@@ -206,16 +216,17 @@ pub(super) async fn fetch(
     for event in events {
         match event.change {
             MissionChange::Readied(..) | MissionChange::Declined(_) => state = "draft",
+            // `true` marks the confirmation that puts the mission into the queue.
             MissionChange::Confirmed(_, true) => state = "queued",
             MissionChange::Distrusted(_) if state == "queued" => state = "draft",
             MissionChange::Opened => state = "open",
             MissionChange::Closed(packet) => state = packet.disposition.word(),
             MissionChange::Landed(intent) => {
-                let counts = match &kept {
+                let is_valid_promotion = match &kept {
                     Some(kept) => kept.promoted.values().any(|it| *it == intent),
                     None => is_done_promotion(client, intent).await?,
                 };
-                if counts {
+                if is_valid_promotion {
                     keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.head)]);
                 }
             }
@@ -225,7 +236,7 @@ pub(super) async fn fetch(
     let mut record = Record::new(mission, manifest);
     for key in keys {
         let at = At::IndexKey(key.to_bytes());
-        match client.ask(async |left| client.nodes.leaf(at, left).await).await {
+        match client.ask(async |time_left| client.nodes.leaf(at, time_left).await).await {
             Ok((position, leaf)) => {
                 record.add(position, &Event::from_canonical(&leaf).map_err(unreadable)?).map_err(unreadable)?
             }
@@ -237,7 +248,8 @@ pub(super) async fn fetch(
     Ok((record, state))
 }
 
-/// A branch of the mission can land a commit too, and a stop can order a promotion to be undone.
+/// Whether an intent is a promotion, and is still in the state `done`. A `Landed` event alone does not show that,
+/// because a branch of the mission can land an ordinary commit, and a stop can order a promotion to be undone.
 async fn is_done_promotion(client: &Client, intent: IntentDigest) -> Result<bool, Failure> {
     let is_promotion = crate::intent::frozen::fetch_intent(client, intent).await?.promoted_manifest().is_some();
     Ok(is_promotion && client.intent(intent).await?.state == "done")

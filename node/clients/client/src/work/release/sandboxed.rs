@@ -1,4 +1,8 @@
-//! A runner's build of a release. The command is not trusted, so the runner hashes the files outside the sandbox.
+//! A runner's build of a release, for a *build order* that an agent has put into the journal.
+//!
+//! The build command is not trusted. So a script in the sandbox packs the built files into one output file, and the
+//! runner unpacks and hashes them outside the sandbox. The first runner that builds sends the files to the effector.
+//! Each later runner only checks that it gets the same bytes.
 //!
 //! ```text
 //!   proven order ─▶ landed commit ─▶ sandbox ─▶ PATH \0 SIZE \0 CONTENT … ─▶ manifest ─┬─ first: files to the effector
@@ -32,11 +36,12 @@ use crate::services::attest::{Attest, BuildOutput, Cache, Sandbox};
 use crate::services::duty::{through_outage, unproven};
 use crate::work::call::transfer::Store;
 
-/// Most files in the output. Several patterns can match one file.
+/// Most files in the output. This is more than a release may list, because a file appears once for each pattern that
+/// matches it.
 const ENTRIES_MAX: usize = 4 * RELEASE_LISTED_MAX;
 /// Most bytes of a path or a size in the output.
 const FIELD_BYTES_MAX: u64 = 2_048;
-/// A disk that cannot take so many more bytes counts as full.
+/// A disk counts as full if this many bytes cannot be written to it.
 const FREE_BYTES_MIN: u64 = 4 << 20;
 /// How long a failed upload is repeated. The effector may learn of an order later than this runner.
 const SEND_RETRY_TIME: Duration = Duration::from_secs(30);
@@ -52,10 +57,11 @@ pub struct ProvenBuild {
 }
 
 impl Client {
-    /// Reads an order. One node alone cannot make a runner run a command.
+    /// Reads a build order, and proves it with a receipt, so that one node alone cannot make a runner run a command.
     ///
     /// # Errors
-    /// [`Failure`] unless a receipt proves the order, and a receipt of its runner proves an earlier build.
+    /// [`Failure`] unless a receipt proves the order. If a runner has already built it, a receipt must prove that build
+    /// too.
     pub async fn proven_build(&self, digest: Digest) -> Result<ProvenBuild, Failure> {
         let client = self.for_call().await?;
         let build = builds(&client).await?.into_iter().find(|it| it.order.digest() == digest);
@@ -81,15 +87,15 @@ impl ProvenBuild {
     /// Builds the commit without a cache, and reports the manifest or the failure. Returns whether it has succeeded.
     ///
     /// # Errors
-    /// [`Failure`] if there is no result in the journal.
+    /// [`Failure`] if neither a manifest nor a failure could be reported to the journal.
     pub async fn run(&self, sandbox: &dyn Sandbox) -> Result<bool, Failure> {
         let client = &self.client;
         let terms = &self.order.terms;
         let (signer, rules) = client.signer().await?;
-        let own = &signer.subject.subject_id;
+        let runner = &signer.subject.subject_id;
         let branch = &terms.branch;
         let commit = hex::encode(&self.order.commit.0);
-        let build = terms.build_optional.as_deref().filter(|_| terms.runners.contains(own));
+        let build = terms.build_optional.as_deref().filter(|_| terms.runners.contains(runner));
         let build = build.ok_or_else(|| unproven("a build that names this runner"))?;
         let address = client.address_for_service(&rules, &branch.repository)?;
         let attest = Attest::of(
@@ -102,7 +108,8 @@ impl ProvenBuild {
         );
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
         workspace.protection = Some(rules.constitution.protection_of(&branch.repository));
-        workspace.terms = client.repository_terms(&branch.repository, own).await?;
+        workspace.terms = client.repository_terms(&branch.repository, runner).await?;
+        // Only a commit that has landed on a protected branch may be built. Any other commit makes the build fail.
         let obstacle = match client.for_call().await?.protected_head(branch).await {
             Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => None,
             Ok(_) => Some(not_landed(&commit, branch)),
@@ -121,7 +128,7 @@ impl ProvenBuild {
         let (receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
         let found = receipt.verdict_and_findings;
         let built = match found.verdict {
-            GateVerdict::Passed => self.finish(build, &output, own, sandbox.is_isolated()).await,
+            GateVerdict::Passed => self.finish(build, &output, runner, sandbox.is_isolated()).await,
             _ => Err(Failure::usage(Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
         };
         let act = match built {
@@ -151,24 +158,25 @@ impl ProvenBuild {
         runner: &SubjectId,
         is_isolated: bool,
     ) -> Result<ManifestV1, Failure> {
+        // A later runner names the first builder too, so that both get the same provenance file.
         let id = builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
         let builder = &Builder { id, is_isolated };
         let work = output.with_file_name("built");
         let root = work.join("files");
         file::create_private_folder(&work)?;
-        let (own, files) = blocking(|| {
+        let (this_build, files) = blocking(|| {
             let packed = BufReader::new(File::open(output).map_err(FileError::io("read", output))?);
             unpack(packed, &root).map_err(|it| Failure::usage(format!("cannot read the files of the build: {it}")))?;
             manifest_of(self.order.clone(), &Brief::of_build(build), &root, &work, builder)
         })?;
         if let Some((_, first)) = &self.first {
-            return check_same(first, &own).map(|()| first.clone());
+            return check_same(first, &this_build).map(|()| first.clone());
         }
         let begun = Monotonic::now();
         loop {
             match self.send(&files).await {
                 Err(_) if begun.elapsed() < SEND_RETRY_TIME => world::sleep(RETRY_PAUSE).await,
-                sent => return sent.map(|()| own),
+                sent => return sent.map(|()| this_build),
             }
         }
     }
@@ -182,11 +190,12 @@ impl ProvenBuild {
     }
 }
 
-/// The reason with which a failure ends the order for all runners.
+/// The reason to report to the journal for a failed build. That report ends the order for all runners.
 ///
 /// # Errors
-/// [`Failure`] after an outage, or if the disk of `folder` is full or broken. Neither says anything about the commit. Git
-/// and the shell report a full disk only as text, so this function tries a write.
+/// [`Failure`] after an outage, or if the disk of `folder` is full or broken. These are faults of this runner and
+/// not of the commit, so they must not end the order. Git and the shell report a full disk only as text, so this
+/// function tests the disk with a write.
 fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
     if failure.code == ExitCode::Unavailable {
         return Err(failure);
@@ -199,12 +208,13 @@ fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
     Ok(Text::lossy(&failure.text))
 }
 
-/// Compares all files but the SBOM, because most SBOMs have a time or a random id.
-fn check_same(first: &ManifestV1, own: &ManifestV1) -> Result<(), Failure> {
-    let [first, own] =
-        [first, own].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
-    let other = (0..first.len().max(own.len())).find(|at| first.get(*at) != own.get(*at));
-    match other.and_then(|at| first.get(at).or(own.get(at))) {
+/// Checks that this runner's build has the same files as the first build. The SBOM is not compared, because most SBOMs
+/// have a time or a random id.
+fn check_same(first: &ManifestV1, this_build: &ManifestV1) -> Result<(), Failure> {
+    let [first, this_build] =
+        [first, this_build].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
+    let first_difference = (0..first.len().max(this_build.len())).find(|at| first.get(*at) != this_build.get(*at));
+    match first_difference.and_then(|at| first.get(at).or(this_build.get(at))) {
         Some(file) => {
             Err(Failure::usage(format!("the build is not reproducible: {} differs from the first build", file.name)))
         }
@@ -212,7 +222,8 @@ fn check_same(first: &ManifestV1, own: &ManifestV1) -> Result<(), Failure> {
     }
 }
 
-/// The script that writes the brief's files to the output. The shell expands only `*` and `?`.
+/// The shell script that packs the brief's files into the output, each as path, size and content. The paths are quoted
+/// so that the shell expands only `*` and `?`.
 fn packing(build: &ReleaseBuildV1) -> String {
     let quoted =
         |it: &Text| format!("'{}'", it.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
@@ -234,7 +245,8 @@ fn field(packed: &mut impl BufRead) -> io::Result<String> {
     String::from_utf8(bytes).map_err(io::Error::other)
 }
 
-/// Writes only plain files, and only below `root`.
+/// Unpacks the output of the `packing` script. The output is untrusted, so this writes only plain files, and only below
+/// `root`.
 fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
     for _ in 0..=ENTRIES_MAX {
         if packed.fill_buf()?.is_empty() {

@@ -1,4 +1,7 @@
-//! What a release waits for, as one node shows it. The journal checks each act that follows from this.
+//! Finds out what a release needs next. `release new` acts on this stage, and `release show` prints it.
+//!
+//! The stage comes from one node's answers, without proofs. That is safe, because the journal checks every act that the
+//! agent then sends.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::{Candidate, Missing};
@@ -22,13 +25,13 @@ const ROLLED_BACK: &str = "a stop has ordered a rollback, which persons make by 
 
 /// The next act in a release.
 pub(super) enum Stage {
-    /// The agent stores its readiness, after the event with this number.
+    /// The agent must store its readiness record. The number is that of the mission's last event.
     Ready(u64),
     /// Another party acts. The text says which.
     Waiting(String),
-    /// The agent proposes a promotion, after an earlier one that has changed nothing.
+    /// The agent must propose the promotion to this channel. The second part is the previous try, if there was one.
     Promote(ReleaseChannel, Option<Unpromoted>),
-    /// This promotion goes on.
+    /// The promotion with this intent is under way. The text says how far it is.
     Promoting(IntentDigest, String),
     /// The agent completes the mission.
     Complete,
@@ -44,7 +47,8 @@ pub(super) enum Stage {
 pub(super) struct Unpromoted {
     pub(super) intent: IntentDigest,
     pub(super) reason: String,
-    /// Whether only time or a change of the organism has ended it.
+    /// Whether the promotion has only expired, or was voided by a change of the organism. It can then be proposed
+    /// again.
     pub(super) is_outdated: bool,
 }
 
@@ -64,7 +68,7 @@ impl Stage {
         {
             return Ok(Stage::Blocked(stopped()));
         }
-        // The order of a rollback opens a branch.
+        // An ordered rollback always opens a branch of the mission, so the events are read only if there was a branch.
         if state.last_branch > 0 && is_rolled_back(client, mission).await? {
             return Ok(Stage::Failed(ROLLED_BACK.to_owned()));
         }
@@ -72,7 +76,8 @@ impl Stage {
             let command = command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
             Stage::Waiting(format!("{what}: {command}"))
         };
-        // Read first, because the build becomes the candidate when the mission opens.
+        // Read the builds before the candidates. When the mission opens, its build turns into the candidate, so the
+        // other order of reads could miss both.
         let is_built =
             manifest.terms.builders() == 0 || builds(client).await?.iter().any(|it| it.built() == Some(manifest));
         let candidate = candidates(client).await?.into_iter().find(|it| it.mission == mission);
@@ -122,13 +127,14 @@ pub(super) fn stopped() -> Failure {
         .hint("redlatch red show names the cause; repeat the release after the reset")
 }
 
-/// An effector cannot undo a promotion. So the channel keeps its head, and the journal refuses to promote it again.
+/// Whether a stop has ordered the rollback of one of the mission's promotions. The release has then failed for good: an
+/// effector cannot undo a promotion, so the channel keeps its head, and the journal refuses the same promotion again.
 async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool, Failure> {
     let events = fetch_events(client, mission).await?;
     Ok(events.iter().any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
 }
 
-/// `None` once the required gates and the review have passed.
+/// The stage while a required release gate or the review is missing or has failed. `None` once they have all passed.
 fn of_results(candidate: &Candidate) -> Option<Stage> {
     let terms = &candidate.manifest.terms;
     Some(match candidate.check_passed().err()? {
@@ -147,6 +153,7 @@ fn of_results(candidate: &Candidate) -> Option<Stage> {
     })
 }
 
+/// The stage that follows from the state of the last proposed promotion.
 async fn of_promotion(
     client: &Client,
     rules: &InForce,

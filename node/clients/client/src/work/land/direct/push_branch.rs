@@ -1,4 +1,7 @@
-//! Pushes the branch after COMMIT, if no gate's service carries the landing.
+//! The last step of the direct route, on which this process does the landing without the git gate's service: it pushes
+//! the branch after COMMIT.
+//!
+//! The git gate receives the push, *claims* the committed intent in the journal, and then lets the branch move.
 
 use std::time::Duration;
 
@@ -18,7 +21,8 @@ use crate::work::land::{RETRY_PAUSE, WAIT};
 /// Longest pause between two pushes.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
+/// How long an outage may delay the push. The limit is `leaf.effect_time`, the time in which the gate must claim the
+/// intent. If persons have decided, the default is that whole time, so that an outage does not waste their approval.
 pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
     let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
@@ -43,7 +47,7 @@ pub(super) async fn push_branch(
         };
         let is_temporary = push::is_temporary(&failure);
         if is_temporary || failure.code != ExitCode::Refused {
-            // A gate that is down cannot say that a stop has come.
+            // A gate that is down cannot report a stop, so ask the nodes whether the intent can still be claimed.
             watch.check_claimable().await?;
         }
         if !is_temporary || until.since(Monotonic::now()) <= pause {
@@ -58,13 +62,14 @@ pub(super) async fn push_branch(
     }
 }
 
-/// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
+/// Adds a hint on how to continue after a failed push, because the decision still counts. A refusal by the gate is
+/// returned unchanged.
 pub(super) fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
-    let first = match failure.code {
+    let first_step = match failure.code {
         ExitCode::Refused => return failure,
         ExitCode::Unavailable | ExitCode::Indeterminate => "find the party that is down with redlatch status",
         _ => failure.hint.as_deref().unwrap_or("remove that cause"),
     };
-    let hint = format!("{first}; the decision still counts, so then {}", resume_hint(intent));
+    let hint = format!("{first_step}; the decision still counts, so then {}", resume_hint(intent));
     failure.hint(hint)
 }

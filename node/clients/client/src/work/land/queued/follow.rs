@@ -1,4 +1,10 @@
-//! Follows a landing request to its end, and reports its steps. A command that gives up withdraws its own request.
+//! Follows a landing request to its end, and reports its steps. `redlatch land` runs this after it has put the request
+//! into the queue.
+//!
+//! The git gate's service *carries* the request: it builds the commit, asks for checks, freezes an intent, and moves
+//! the branch. This module polls the queue, and reads the journal's leaves about the intent. It acts in only two cases.
+//! If the time runs out, it withdraws a request that this command has created. If the service has stopped, it takes
+//! over.
 
 use std::time::Duration;
 
@@ -29,14 +35,15 @@ use crate::work::land::plan::{Caller, Plan};
 use crate::work::land::{WAIT, rebase, relayed};
 use crate::work::queue::Listing;
 
-/// Pause between two looks at the queue, for each other request. All their commands wake at each change.
+/// The pause between two polls of the queue grows by this much for every other request in the queue. The reason is that
+/// each change of the queue wakes the commands of all those requests.
 const PAUSE_PER_REQUEST_MS: u64 = 5;
-/// Longest pause between two looks at the queue.
+/// Longest pause between two polls of the queue.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the leaves of an intent are read before the next look.
+/// How long the leaves of an intent are read before the queue is polled again.
 const READ_TIME: Duration = Duration::from_secs(1);
 
-/// The present intent of the request.
+/// The current intent of the request. A request can have several intents, one after the other.
 struct Followed<'a> {
     watch: Watch<'a>,
     /// The last result of reading its leaves.
@@ -49,16 +56,18 @@ pub(super) struct Follower<'a> {
     plan: &'a Plan<'a>,
     id: Digest,
     checks: Collector<'a>,
-    /// For the answer. Git finds them while the service begins its work.
+    /// The addresses that the final answer needs. They are looked up at the start, while the service begins its work.
     addresses: Addresses,
     intent: Option<Followed<'a>>,
-    /// The last step, and since when the request has it.
+    /// The step at which the request was last seen, and when that step was first seen.
     step: Option<(Step, Monotonic)>,
+    /// The last description of the request's state, such as "waits for check test".
     summary: String,
-    /// The failure of a check for which no runner asks, and since when.
+    /// Set while a check has no runner: the failure to report if no runner comes, and when the wait began.
     unserved: Option<(Failure, Monotonic)>,
-    /// Since when the leader knows no service of the gate.
+    /// Set while the leader knows of no running service of the gate: when this was first seen.
     uncarried_since: Option<Monotonic>,
+    /// Set while the request's intent is committed: when this was first seen.
     committed_at: Option<Monotonic>,
 }
 
@@ -79,31 +88,37 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Waits for the end. `is_own` says that this command has made the request, and so may withdraw it.
+    /// Waits for the end of the request. `may_withdraw` is true if this command has created the request, and so may
+    /// withdraw it when the time runs out.
     ///
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
-    pub(super) async fn run(mut self, is_own: bool) -> Result<Ending, Failure> {
+    pub(super) async fn run(mut self, may_withdraw: bool) -> Result<Ending, Failure> {
         let client = &self.caller.client;
         let started = Monotonic::now();
         let mut answered_at = started;
-        let mut known = None;
+        let mut known_version = None;
         loop {
             client.restart_deadline();
             let mut pause = POLL_INTERVAL;
             let repository = self.plan.land.resource.repository.to_string();
-            match client.listing_after(known.take(), v1::QueueRequest { repository, ..Default::default() }).await {
+            match client
+                .listing_after(known_version.take(), v1::QueueRequest { repository, ..Default::default() })
+                .await
+            {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
                     if self.is_abandoned() && self.take_over(&listing).await? {
                         return Ok(Ending::ServiceStopped);
                     }
-                    pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * (listing.entries.len() as u64 - 1)));
-                    known = Some(listing.version);
+                    let other_requests = listing.entries.len() as u64 - 1;
+                    pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * other_requests));
+                    known_version = Some(listing.version);
                 }
-                // The nodes no longer answer a revoked agent, and its requests have ended.
+                // The nodes refuse to answer a revoked agent. Its requests have ended, so stop waiting.
                 Err(denied) if denied.code == ExitCode::Refused => return Err(denied),
+                // The request has left the queue, or no node has answered. Look for its end, until the wait is over.
                 listing => match client.request_end(self.id).await {
                     Ok(Some(end)) => return self.finish(&end).await,
                     _ if answered_at.elapsed() < self.plan.wait.unwrap_or(WAIT) => {}
@@ -112,7 +127,7 @@ impl<'a> Follower<'a> {
             }
             if self.is_out_of_time(started) {
                 let failure = self.not_in_time();
-                if !is_own || self.committed_at.is_some() {
+                if !may_withdraw || self.committed_at.is_some() {
                     return Err(self.still_open(&format!("it {}", self.summary)));
                 } else if self.withdraw(&failure.text).await? {
                     return Err(failure);
@@ -124,7 +139,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Reports what is new.
+    /// Updates the follower from a listing of the queue, and reports what has changed about the request.
     async fn observe(&mut self, listing: &Listing) {
         let Some(listed @ (entry, step)) = listing.find(self.id) else { return };
         let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
@@ -139,12 +154,12 @@ impl<'a> Follower<'a> {
             }
         }
         self.summary = summary;
-        let is_new = self.step.as_ref().is_none_or(|(it, _)| it != step);
-        if is_new {
+        let is_new_step = self.step.as_ref().is_none_or(|(it, _)| it != step);
+        if is_new_step {
             self.step = Some((step.clone(), Monotonic::now()));
         }
         if let Some(land) = entry.landing()
-            && (is_new || matches!(step, Step::Checks(_)))
+            && (is_new_step || matches!(step, Step::Checks(_)))
         {
             let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
             self.unserved = self.checks.observe(&land).await.map(|it| (it, since));
@@ -155,17 +170,21 @@ impl<'a> Follower<'a> {
         }
     }
 
+    /// Whether the gate's service has been absent for so long that it counts as stopped.
     fn is_abandoned(&self) -> bool {
         self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT)
     }
 
-    /// Does what it can for a request without a service. Returns whether it has withdrawn the request, to land by itself.
+    /// Continues a request after the gate's service has stopped. If the intent is committed, this pushes the branch. If
+    /// the request has no intent yet, and this process can do the same landing directly, this withdraws the request.
+    ///
+    /// Returns true if the request was withdrawn. The caller then starts a new attempt to land.
     async fn take_over(&self, listing: &Listing) -> Result<bool, Failure> {
         let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
         if let Step::Move(intent) = step {
             self.push(entry, *intent);
         }
-        // A request for days must outlive this command.
+        // A request that lives for a day or more is meant to outlive this command, so it is not withdrawn.
         let is_short_lived = entry.request.expires_at.saturating_sub(entry.requested_at) < DAY_MS;
         let arguments = self.plan.arguments;
         let can_land_directly = arguments.method.is_none()
@@ -176,7 +195,8 @@ impl<'a> Follower<'a> {
         self.withdraw("the gate's service has stopped").await
     }
 
-    /// Moves the ref in place of a service that has stopped. The journal shows whether that has worked.
+    /// Moves the ref in place of a service that has stopped. Errors are ignored, because the journal shows whether the
+    /// ref has moved. On a forge this does nothing, because only the relay moves refs there.
     fn push(&self, entry: &Entry, intent: IntentDigest) {
         let Plan { git, remote, .. } = self.plan;
         if self.plan.is_relayed {
@@ -189,7 +209,8 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Reports the next leaves of an intent. During an outage it returns early.
+    /// Reads and reports the next leaves of an intent, for at most `time`. For an intent that is seen for the first
+    /// time, this also reports the built commit, and why persons decide. Returns early during an outage.
     async fn read_intent(&mut self, intent: IntentDigest, time: Duration) {
         if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
             let Ok(watch) = Watch::new(&self.caller.client, intent).await else { return };
@@ -199,13 +220,13 @@ impl<'a> Follower<'a> {
                 self.caller.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
-                let pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
+                let canary_pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
                 let notes = notes
                     .filter(|(_, it)| matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge | NoteKind::Owners));
                 let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
-                for reason in pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
+                for reason in canary_pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.caller.client.reporter().notice(format!("persons decide: {reason}"));
                 }
                 self.caller.client.report(Progress::WaitingForPersons(watch.expires_at()));
@@ -216,13 +237,16 @@ impl<'a> Follower<'a> {
         if matches!(read, CommitWait::TimedOut(_)) {
             let Ok(result) = watch.await_commit(Monotonic::now().plus(time)).await else { return };
             match result {
-                // Only a leaf ends the reading, because a new leader can still get the intent decided.
+                // A rejection is not final, because a new leader can still get the intent decided. So remember the
+                // cause, and keep reading until a leaf of the journal commits or ends the intent.
                 CommitWait::Rejected(cause) => *read = CommitWait::TimedOut(Some(cause)),
                 other => *read = other,
             }
         }
     }
 
+    /// Whether the command should stop waiting. Without `--wait`, only three waits have a limit: for the gate after
+    /// COMMIT, for the decision, and for a runner. For a durable request, they have no limit either.
     fn is_out_of_time(&self, started: Monotonic) -> bool {
         if let Some(wait) = self.plan.wait {
             // COMMIT starts a second wait, for the gate.
@@ -240,7 +264,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// The failure if the time is over: what was in the way last.
+    /// The failure to return when the time has run out. It names the last thing that held the request up.
     fn not_in_time(&self) -> Failure {
         let unavailable =
             |text: &str, hint| Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint);
@@ -268,12 +292,13 @@ impl<'a> Follower<'a> {
             .hint(format!("run this command again to continue it, or see redlatch queue show {}", self.id))
     }
 
-    fn unread(&self) -> Failure {
+    /// The failure for a request that has ended, if its outcome cannot be read from any node.
+    fn unreadable_outcome(&self) -> Failure {
         Failure::new(ExitCode::Indeterminate, "indeterminate: the request has ended, but no node shows its outcome")
             .hint(format!("see redlatch queue show {}", self.id))
     }
 
-    /// Returns whether the withdrawal came first.
+    /// Withdraws the request. Returns false if it is too late, because the request has ended or is committed.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
         let act = QueueActV1::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
         let Caller { client, signer, .. } = self.caller;
@@ -284,7 +309,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Turns the end of the request into the answer, or into its most exact failure.
+    /// Turns the end of the request into the command's answer, or into the most specific failure that explains the end.
     async fn finish(&mut self, end: &RequestEndV1) -> Result<Ending, Failure> {
         let not_in_time = self.not_in_time();
         let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
@@ -302,7 +327,7 @@ impl<'a> Follower<'a> {
             None => None,
         };
         let failure = match (end.cause, end.refusal_optional, cause) {
-            (RequestEnd::Landed, ..) => return Err(self.unread()),
+            (RequestEnd::Landed, ..) => return Err(self.unreadable_outcome()),
             (RequestEnd::Expired, ..) if self.step.is_some() && !self.plan.is_durable => return Err(not_in_time),
             // An outage has used up the request's time or its intents.
             (_, Some(Refusal::Expired | Refusal::LimitExceeded), _) if not_in_time.is_caused_by_outage() => {
@@ -317,7 +342,8 @@ impl<'a> Follower<'a> {
                 let has_authority = self.plan.arguments.ask || self.grant().is_some();
                 freeze_failure(refusal, self.plan.arguments.mission.is_some(), has_authority)
             }
-            // The remarks name the limit and the way out. The code's own hint is about open work.
+            // The remarks already name the limit and what to do. Drop the default hint of `LimitExceeded`, which is
+            // about too much open work.
             (RequestEnd::Refused, Some(Refusal::LimitExceeded), None) => {
                 return Err(Failure { hint: None, ..end_failure(end) });
             }
@@ -345,11 +371,13 @@ impl<'a> Follower<'a> {
         failure
     }
 
+    /// The caller's grant that covers this landing.
     fn grant(&self) -> Option<&AutonomyGrantV1> {
         let payload = ActionPayload::Land(self.plan.land.clone());
         self.caller.rules.grant(&self.caller.signer.subject.subject_id, &payload, world::now_unix_ms())
     }
 
+    /// Waits for the gate's report on the committed intent, and makes the answer. Fails if a stop undoes the landing.
     async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Ending, Failure> {
         let client = &self.caller.client;
         let plan = self.plan;
@@ -359,12 +387,12 @@ impl<'a> Follower<'a> {
         let outcome = if self.plan.is_relayed {
             Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)
         } else {
-            Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unread())?)
+            Some(watch.outcome(WAIT).await?.ok_or_else(|| self.unreadable_outcome())?)
         };
         let land = watch.record().payload.land().ok_or_else(|| refused(Refusal::UnknownIntent))?;
         let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;
         if commit != plan.commit {
-            // The landing is done, whether the clone gets the commit or not.
+            // The gate has built another commit, so fetch it into the clone. A failed fetch does not fail the landing.
             let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
         }
         let moved = RefMove { intent: watch.intent(), commit_leaf: leaf, old: &land.old, new: &commit, outcome };

@@ -1,11 +1,13 @@
-//! The folder of an export. It only grows, and each run continues where the last one stopped.
+//! The folder into which `mission export` writes. It only grows, and each run continues where the last run stopped.
+//!
+//! The record of one mission takes three writes. The last one updates the *cursor*, which counts the complete records:
 //!
 //! ```text
 //!   m7.md ─▶ line in missions.jsonl ─▶ cursor.json
 //! ```
 //!
 //! Each write is durable before the next one begins. A crash leaves a Markdown file, and perhaps a part of its line,
-//! which the cursor does not count yet. The next run finds the same texts and writes only what is missing.
+//! which the cursor does not count yet. The next run generates the same texts, and writes only what is missing.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -31,7 +33,7 @@ struct Cursor {
     journal: String,
     /// Number of records in the folder.
     records: Decimal,
-    /// Length of [`LINES`] with these records.
+    /// Length of the file [`LINES`] after the last of these records was appended.
     bytes: Decimal,
 }
 
@@ -43,7 +45,8 @@ pub(super) struct RecordFolder {
 }
 
 impl RecordFolder {
-    /// Opens the folder of this journal, in which `ended` missions have ended. Creates it if it does not exist.
+    /// Opens and locks the folder, and creates it if it does not exist. `journal` identifies the journal that is
+    /// exported, and `ended` is the number of missions that have ended in that journal.
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be used, or if it has the records of another journal.
@@ -70,10 +73,10 @@ impl RecordFolder {
         self.cursor.records.0
     }
 
-    /// Adds the record of the next mission: its text, and its line without a line break.
+    /// Adds the record of the next mission. `text` is its Markdown, and `line` is its JSON without a line break.
     ///
     /// # Errors
-    /// [`Failure`] if a file cannot be written, or if it already has something else.
+    /// [`Failure`] if a file cannot be written, or if it already has different content.
     pub(super) fn add(&mut self, mission: &str, text: &str, line: &str) -> Result<(), Failure> {
         let path = self.path.join(format!("{mission}.md"));
         let written = file::create_file(&path, text.as_bytes(), Access::Public);
@@ -119,14 +122,15 @@ impl RecordFolder {
     }
 }
 
-/// The part of `line` that is missing in the file after its first `counted` bytes. `None` if something else is there.
+/// The part of `line` that must still be appended. The file has `length` bytes, of which the cursor has `counted` the
+/// first ones. Any further bytes must be the beginning of `line`. `None` if they are not, or if the file is too short.
 fn rest<'a>(lines: &mut File, length: u64, counted: u64, line: &'a str) -> io::Result<Option<&'a [u8]>> {
     if length < counted {
         return Ok(None);
     }
     let mut tail = Vec::new();
     lines.seek(SeekFrom::Start(counted))?;
-    // One byte more than the line shows that something follows it.
+    // Read one byte more than the line has, to notice text that follows the line.
     lines.take(line.len() as u64 + 1).read_to_end(&mut tail)?;
     Ok(line.as_bytes().strip_prefix(tail.as_slice()))
 }

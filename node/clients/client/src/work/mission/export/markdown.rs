@@ -1,5 +1,7 @@
-//! The record of an ended mission as Markdown. Agents, runners and persons wrote the texts in it, so no text can add a
-//! link, a heading or a row.
+//! Formats the record of an ended mission as Markdown, for `mission export`.
+//!
+//! The texts in the record come from agents, runners and persons, and are not trusted. They are escaped, so that no
+//! text can add a link, a heading or a table row.
 
 use super::super::show::{CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, term_rows};
 use crate::answer::MissionReport;
@@ -7,7 +9,7 @@ use crate::escape;
 
 /// Characters with a meaning in Markdown.
 const SPECIAL: &str = "\\`*_[]<>|#~&$";
-/// Viewers make a link of a text that begins so.
+/// Markdown viewers turn a text with one of these prefixes into a link.
 const URL_STARTS: [&str; 4] = ["https://", "http://", "ftp://", "www."];
 
 /// The whole record.
@@ -51,8 +53,8 @@ fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     rows.map(line).collect()
 }
 
-/// A text that Markdown shows as it is. A URL becomes code: a viewer would make a link of a bare one, with the
-/// backslashes in its address.
+/// Escapes a text so that Markdown shows it literally. A URL is put into a code span instead. Otherwise a viewer would
+/// turn the URL into a link, with the escaping backslashes in its address.
 fn plain(mut text: &str) -> String {
     let mut shown = String::new();
     while let Some(first) = text.chars().next() {
@@ -77,7 +79,7 @@ fn leading_url(text: &str) -> &str {
     if !URL_STARTS.iter().any(begins) {
         return "";
     }
-    // These characters could end the code, or the cell of a table.
+    // These characters could end the code span, or the cell of a table.
     let url = text.split(|it: char| it.is_whitespace() || "`|<>[]".contains(it)).next();
     url.unwrap_or(text).trim_end_matches(['.', ',', ';', ':', ')'])
 }
