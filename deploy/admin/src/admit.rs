@@ -5,8 +5,11 @@
 //!   install, on the new host ◀── NAME.admission ◀── in force ◀──────┘
 //! ```
 //!
-//! The command can be repeated at any point. It continues with a waiting intent, and writes the file again for a party
-//! that is admitted.
+//! An operator runs the command. The party that joins is the *newcomer*. Its *enrolment*, `NAME.enrol`, holds its role,
+//! name and public keys. Once persons have admitted it, it installs its host from the file `NAME.admission`.
+//!
+//! The command can be repeated at any point. If the intent already waits for persons, the command continues with that
+//! intent. If the party is already admitted, the command only writes `NAME.admission` again.
 
 mod change;
 mod development;
@@ -44,9 +47,9 @@ pub use change::Options;
 pub(crate) use change::repositories;
 pub use first_rules::FirstRules;
 
-/// Pause between two questions whether the witnesses have signed the new roster.
+/// How often to ask whether the witnesses have signed the new roster.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// Pause between two questions whether a stop holds the admission.
+/// How often to ask whether a stop blocks the admission.
 const STOP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the witnesses may take to sign the new roster.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,8 +78,8 @@ pub struct Admit {
     pub address: IpAddr,
 }
 
-/// Proposes the admission, waits for the persons, and writes the file for the newcomer. `folder` is that of the
-/// organism, if it is a development organism.
+/// Proposes the admission, waits for the persons, and writes the file for the newcomer. `folder` is the
+/// organism's folder. It is ignored unless this is a development organism.
 ///
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
@@ -84,7 +87,8 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
     admit_with_passkeys(client, arguments, folder, Vec::new()).await
 }
 
-/// Like [`admit`]. A person of `--new` gets these passkeys, if there are any, in place of an authenticator in a file.
+/// Like [`admit`], but a person whom `--new` creates gets `passkeys`. If the list is empty, that person gets a software
+/// authenticator in a file.
 pub(crate) async fn admit_with_passkeys(
     client: &Client,
     arguments: &Admit,
@@ -93,6 +97,7 @@ pub(crate) async fn admit_with_passkeys(
 ) -> Result<Advised<Admitted>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
+    // `local` is set only with `--new`, which also installs the newcomer on this machine.
     let (newcomer, local) = match arguments.new {
         Some(role) => {
             let (newcomer, local) =
@@ -110,7 +115,7 @@ pub(crate) async fn admit_with_passkeys(
     let approvers = local.iter().flat_map(|it| &it.approvers);
     let approvers = Vec::from_iter(approvers);
     let decided = get_decided(client.for_call().await?, folder, &newcomer, arguments, &approvers);
-    let admitted = naming_stops(&client, decided).await?;
+    let admitted = await_and_report_stops(&client, decided).await?;
     let until = admitted.record.admission.expires_at;
     let bytes = admitted.to_bytes();
     let public = PublicFile::Admission(Box::new(admitted));
@@ -139,13 +144,14 @@ pub(crate) async fn admit_with_passkeys(
 
 /// What an invited newcomer needs next.
 pub(crate) enum NextStep {
+    /// This change must be proposed to the persons.
     Propose(Box<ActionPayload>),
     /// The newcomer is admitted, and a host installs this file.
     Install(Vec<u8>),
 }
 
-/// One step of [`admit`] for an invited subject. A subject that comes with its admitted keys gets a renewal. The same
-/// `invited_at` gives the same change.
+/// Returns the next step of [`admit`] for an invited subject. If the subject is already admitted with the same keys,
+/// the change is a renewal. Times are computed from `invited_at`, so a repeated call builds the same change.
 pub(crate) fn next_step(
     client: &Client,
     party: Enrolment,
@@ -154,9 +160,10 @@ pub(crate) fn next_step(
     invited_at: u64,
 ) -> Result<NextStep, Failure> {
     rules.check_admission_level("an invitation")?;
-    // A gap in the configuration must show before persons decide.
+    // If the configuration lacks an address that the newcomer needs, fail before persons decide.
     public_file::contacts(client, None, party.role)?;
     let renew = change::admission_of(&party, rules).is_some_and(|it| it.enrolment.0 == party.to_json());
+    // A renewal cannot change the realms, so it lists no realm.
     let repositories = realms.into_iter().filter(|_| !renew).map(|it| (it, None)).collect();
     let options = Options { repositories, renew, ..Options::default() };
     let newcomer = Newcomer::new(party, Vec::new());
@@ -167,8 +174,9 @@ pub(crate) fn next_step(
     })
 }
 
-/// Waits for an admission. Every stop holds it, so this names the stops during the wait, and in a failure.
-async fn naming_stops(
+/// Awaits `decided`. Any stop blocks an admission, so this function tells the user about the stops in force: once
+/// during the wait, and again in the text of a failure.
+async fn await_and_report_stops(
     client: &Client,
     decided: impl Future<Output = Result<AdmissionFile, Failure>>,
 ) -> Result<AdmissionFile, Failure> {
@@ -213,7 +221,8 @@ fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
     }
 }
 
-/// Gets the admission decided, unless it is in force. Returns the file for the newcomer.
+/// Proposes the admission and waits for the decision, unless the admission is already in force. Returns the file for
+/// the newcomer. In a development organism, this function also approves the intent in the name of `approvers`.
 async fn get_decided(
     mut client: Client,
     folder: Option<&Path>,
@@ -222,7 +231,7 @@ async fn get_decided(
     approvers: &[&SubjectId],
 ) -> Result<AdmissionFile, Failure> {
     let until = Monotonic::now().plus(time_limit(arguments.wait));
-    // A gap in the configuration must show before persons decide.
+    // If the configuration lacks an address that the newcomer needs, fail before persons decide.
     public_file::contacts(&client, folder, newcomer.enrolment.role)?;
     loop {
         let rules = client.in_force().await?;
@@ -253,6 +262,7 @@ async fn get_decided(
         }
         let approved = crate::approvers::approve(folder, &client, approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
+            // The change is in force. If it only added a key, the next round proposes the admission itself.
             if new_key.is_some() {
                 client.restart_deadline();
                 continue;
@@ -270,7 +280,8 @@ async fn get_decided(
     }
 }
 
-/// Waits until a node shows the admission, and the witnesses have signed that of a seat.
+/// Waits until a node reports the admission, and returns the file for the newcomer. If the newcomer is a node or
+/// verifier, the witnesses must also have signed the new roster.
 async fn finish(
     client: Client,
     folder: Option<&Path>,
@@ -283,6 +294,7 @@ async fn finish(
     loop {
         client.restart_deadline();
         client.follow().await?;
+        // Use the roster that the witnesses have signed, not the roster that the node reports.
         let rules = InForce { roster: client.rosters().roster().clone(), ..client.in_force().await? };
         if change::admission_of(&newcomer.enrolment, &rules) == Some(&admission) {
             return public_file::of(&client, folder, &newcomer.enrolment, &rules, admission);

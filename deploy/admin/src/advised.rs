@@ -1,4 +1,5 @@
-//! What the calls of this crate share: the advice that comes with an answer, and the need for a yes.
+//! Two helpers for the commands of this crate. One attaches advice for the user to a command's answer. The other ends a
+//! command that the user has not confirmed.
 
 use redlatch_client::{ExitCode, Failure};
 
@@ -27,7 +28,7 @@ impl<T> Advised<T> {
     }
 }
 
-/// Ends a call that was not confirmed. `verb` says what the call has not done, for example `signed`.
+/// Fails unless the user has confirmed the call. `verb` says what the call has not done, for example `signed`.
 pub(crate) fn check_confirmed(is_confirmed: bool, verb: &str) -> Result<(), Failure> {
     if is_confirmed {
         return Ok(());

@@ -1,4 +1,7 @@
-//! Approves intents in a development organism, whose persons have their authenticators in its folder.
+//! Approves intents in the name of the persons of a development organism.
+//!
+//! In such an organism, a person's *authenticator*, the device that holds the passkey, can be a file in the organism's
+//! folder. So commands such as `redlatch dev` and `redlatch admit --new` can approve their own proposals.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,14 +18,14 @@ use redlatch_types::{IntentDigest, SubjectId};
 /// How long an approval may take to come into force.
 pub(crate) const APPROVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The founding persons whose authenticators are files.
+/// The persons of the genesis whose authenticators are files in the organism's folder.
 pub(crate) fn in_folder(organism: &Path, client: &Client) -> Vec<SubjectId> {
     let subjects = client.genesis.subjects.iter();
     let persons = subjects.filter(|it| it.actor_kind == ActorKind::Human);
     persons.map(|it| it.subject_id.clone()).filter(|it| has_authenticator(organism, it)).collect()
 }
 
-/// Those of [`in_folder`] that can still approve.
+/// The persons from [`in_folder`] who can still approve.
 pub(crate) fn active_in_folder(organism: &Path, client: &Client, rules: &InForce) -> Vec<SubjectId> {
     in_folder(organism, client).into_iter().filter(|it| is_active(it, rules)).collect()
 }
@@ -42,8 +45,9 @@ fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {
     organism.join("clients").join(person.as_str()).join(authenticator::FILE).exists()
 }
 
-/// Approves an intent in the name of as many of these persons as the rules require, and of the owners that it needs.
-/// Does nothing without a folder.
+/// Approves an intent in the name of as many of `persons` as the rules require. If the intent needs owners, also
+/// approves for those whose authenticators are in the folder. Does nothing if `organism` is `None`, or if none of
+/// `persons` is active.
 pub(crate) async fn approve(
     organism: Option<&Path>,
     caller: &Client,
@@ -59,18 +63,20 @@ pub(crate) async fn approve(
         let client = Common::of_folder(organism).client(person.as_str());
         client.map(|it| it.with_deadline(caller.deadline()).with_reporter(Reporter::default()))
     };
+    // Each group is a set of persons, and the number of approvals that the intent needs from them.
     let mut groups = Vec::new();
     if !rules.constitution.owner_rules().is_empty() {
         groups = fetch_intent(&client_of(first)?.for_call().await?, intent).await?.needed_owners();
     }
     let owners = groups.iter().flat_map(|it| &it.persons).filter(|it| has_authenticator(organism, it));
-    let present = BTreeSet::from_iter(owners.chain(persons.iter().copied()).cloned());
-    for group in groups.iter().filter(|it| approvals_of(&present, it) < it.approvals) {
+    let available = BTreeSet::from_iter(owners.chain(persons.iter().copied()).cloned());
+    for group in groups.iter().filter(|it| approvals_of(&available, it) < it.approvals) {
         caller.reporter().notice(format!("this change waits for {group}, who approve {intent} in their console"));
     }
-    let in_scope = present.iter().filter(|it| rules.answers_in(it.as_str(), ORGANISM_REALM)).cloned();
+    // The usual number of approvals is one more group: the persons who may decide about the organism.
+    let in_scope = available.iter().filter(|it| rules.answers_in(it.as_str(), ORGANISM_REALM)).cloned();
     groups.push(Owners::new(rules.constitution.human_approvals_required, in_scope));
-    let chosen = necessary(&present, &groups);
+    let chosen = necessary(&available, &groups);
     let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
     let approvals = chosen.iter().map(async |person| {
         let client = client_of(person)?;
@@ -80,10 +86,11 @@ pub(crate) async fn approve(
     try_join_all(approvals).await.map(drop)
 }
 
-/// Leaves out each person that no group needs, the last one first. An approval after the decision would fail.
-fn necessary(present: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<SubjectId> {
-    let mut chosen = present.clone();
-    for person in present.iter().rev() {
+/// Returns only those of the `available` persons whose approvals the groups need, because a surplus approval could
+/// arrive after the decision, and would then fail. Persons are dropped in reverse order of their names.
+fn necessary(available: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<SubjectId> {
+    let mut chosen = available.clone();
+    for person in available.iter().rev() {
         if groups.iter().all(|it| !it.persons.contains(person) || approvals_of(&chosen, it) > it.approvals) {
             chosen.remove(person);
         }
@@ -91,6 +98,7 @@ fn necessary(present: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<Subje
     chosen
 }
 
+/// How many of `persons` belong to the group.
 fn approvals_of(persons: &BTreeSet<SubjectId>, group: &Owners) -> u64 {
     group.persons.iter().filter(|it| persons.contains(*it)).count() as u64
 }

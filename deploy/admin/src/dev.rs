@@ -3,6 +3,10 @@
 //! Each process has its own keys and state. This command starts them, writes their logs and stops them. If one process
 //! ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of them. Closing only standard
 //! output stops nothing, so a script can read the addresses from the JSON answer and let the processes run.
+//!
+//! The first start creates the organism. A later start changes it as the options ask, which `grow` does. The *crew* are
+//! the workers and reviewers. A *trial* runs the check on the default branch, to find out whether the check works. In
+//! function names, a *party* is a process that is not a node.
 
 mod agents;
 mod brain;
@@ -54,10 +58,11 @@ pub use process::{Process, Program};
 pub(crate) use processes::start_parties;
 pub use processes::{Processes, start, stop};
 
-/// How long `ready` waits for the trial of the check. A longer trial goes on afterwards.
+/// How long the command waits for the trial of the check before it prints "ready". A longer trial continues in the
+/// background.
 const TRIAL_WAIT: Duration = Duration::from_secs(20);
 
-/// How long `ready` waits for the service of a git gate.
+/// How long the command waits for the service of a git gate before it prints "ready".
 const GATE_WAIT: Duration = Duration::from_secs(10);
 
 /// Options of `redlatch dev`.
@@ -82,7 +87,7 @@ pub struct DevArguments {
     ready_within: u64,
 }
 
-/// How often a process is started again before the organism is ready.
+/// How many times one process may be restarted while the organism starts.
 const RESTARTS_MAX: usize = 3;
 
 /// The realm of the effector that `--actions` adds.
@@ -104,10 +109,10 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let mut processes = Processes::new(folder);
     processes.start()?;
     output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
-    let ready = Duration::from_secs(arguments.ready_within);
-    let mut trying = pin!(trial::try_own_check(folder, operator));
+    let ready_within = Duration::from_secs(arguments.ready_within);
+    let mut own_trial = pin!(trial::try_own_check(folder, operator));
     let starting = async {
-        supervise_until_ready(&mut processes.started, folder, operator, ready).await?;
+        supervise_until_ready(&mut processes.started, folder, operator, ready_within).await?;
         check_builds(operator, &binary).await?;
         arguments.project.connect(folder).await?;
         if crew::is_service(folder, RUNNER.role) {
@@ -116,7 +121,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         persons::add_at_start(folder, &mut passkeys, operator).await?;
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
         // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
-        let trial_result = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
+        let trial_result = world::timeout(TRIAL_WAIT, &mut own_trial).await.ok();
         if trial_result.is_none() {
             output::note(
                 "the setup or the check is still running; you need not wait for its result, which follows here",
@@ -133,7 +138,8 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     };
     let mut all_ended = false;
     if let Ok(Some(trial_result)) = started {
-        let trials = trial::finish(folder, operator, trial_result, trying);
+        let trials = trial::finish(folder, operator, trial_result, own_trial);
+        // Adds the passkeys that had to wait for persons, or for the end of a stop.
         let adding = async {
             if let Err(failure) = persons::add(folder, &passkeys, operator).await {
                 output::note(&format!("warning: a passkey of --person-key is not added: {}", failure.text));
@@ -159,10 +165,12 @@ impl DevArguments {
         crew::configure(&self.folder, &crew)
     }
 
-    /// Creates the organism, or refuses the options that cannot change the existing one. Returns whether it is new.
+    /// Creates the organism if the folder is empty. Otherwise refuses the options that cannot be applied to the
+    /// existing organism. Returns whether the organism is new.
     fn make_or_check(&self, crew: &[crew::Member], operator: &Common) -> Result<bool, Failure> {
         let folder = &self.folder;
         if self.brain {
+            // Fail early if the brain's executable is missing.
             binary(BRAIN.binary)?;
         }
         let is_new = init::is_empty(folder)?;
@@ -182,8 +190,8 @@ impl DevArguments {
         Ok(is_new)
     }
 
-    /// Records the organism in the clone of `--repo`, and for other clones. Returns whether commands in the user's clone
-    /// find it.
+    /// Records the organism's folder in the clone of `--repo`, and in the account's list of organisms, where other
+    /// clones find it. Returns whether commands in the user's clone find the organism without `--dir`.
     fn record_in_clone(&self, operator: &Common) -> bool {
         let repo = self.project.repo.as_deref();
         if let Some(note) = repo.and_then(|it| record::write(it, &self.folder)) {
@@ -197,7 +205,8 @@ impl DevArguments {
         record::is_recorded(repo, &self.folder) && !is_configured_by_variable()
     }
 
-    /// Admits the effector and the brain that the options ask for. Starts them and the gates' services.
+    /// Admits the effector and the brain that the options ask for. Then starts these two, the relay and the services of
+    /// the git gates.
     async fn add_services(
         &self,
         actions: Option<&Path>,
@@ -223,7 +232,8 @@ impl DevArguments {
         brain::connect_workers(folder, processes, Duration::from_secs(self.ready_within)).await
     }
 
-    /// Applies the options to a running organism with a runner, and says what its check is.
+    /// Applies the options to a running organism that has a runner: changes its rules and sandboxes, and admits new
+    /// workers and reviewers. Then prints what the check does, unless the forge's CI runs the check.
     async fn grow(
         &self,
         is_new: bool,
@@ -232,16 +242,16 @@ impl DevArguments {
         operator: &Common,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
-        let ready = Duration::from_secs(self.ready_within);
+        let ready_within = Duration::from_secs(self.ready_within);
         if !is_new {
             grow::change_rules(folder, &self.project, operator).await?;
         }
         let (client, rules, check) = grow::own_check(operator).await?;
         let check = check.as_ref().map(Check::of);
-        let mut files =
+        let mut changed_files =
             if is_new { Vec::new() } else { grow::change_sandboxes(folder, &self.project, check.as_ref())? };
-        files.extend(crew::admit_new(folder, crew, operator).await?);
-        processes.restart_runners(&files, ready).await?;
+        changed_files.extend(crew::admit_new(folder, crew, operator).await?);
+        processes.restart_runners(&changed_files, ready_within).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         let branch = client.default_branch(&rules, Some(&check.repository));
         crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
@@ -252,16 +262,16 @@ impl DevArguments {
 /// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
 async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
     let name = EFFECTOR.role;
-    let own = folder.join(EFFECTOR.place).join(EFFECTOR.role);
-    if !own.join(EFFECTOR_FILE).exists() {
+    let effector_folder = folder.join(EFFECTOR.place).join(EFFECTOR.role);
+    if !effector_folder.join(EFFECTOR_FILE).exists() {
         let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
         let attached = agents::attached(folder).await?;
         let mut arguments = vec!["admit", name, "--new", name, "--realm", &realm, "--for", "agent"];
         arguments.extend(attached.iter().flat_map(|it| ["--for", it.as_str()]));
         run_tool(folder, &arguments).await?;
     }
-    let link = own.join("actions");
-    let credentials = own.join("credentials");
+    let link = effector_folder.join("actions");
+    let credentials = effector_folder.join("credentials");
     if link.canonicalize().ok().as_deref() != Some(actions) {
         if link.is_symlink() {
             std::fs::remove_file(&link).map_err(FileError::io("replace", &link))?;
@@ -291,7 +301,8 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
     };
     let file = File::create(&path).map_err(|error| in_use(&error))?;
     while let Err(error) = file.try_lock() {
-        // A client that asks whether `dev` runs holds a shared lock for a moment. Only another `dev` excludes that.
+        // A client briefly takes a shared lock to find out whether `dev` runs, and then this loop retries. If even a
+        // shared lock fails, the holder has the exclusive lock, so it is another `dev`.
         if !matches!(error, std::fs::TryLockError::WouldBlock) || file.try_lock_shared().is_err() {
             return Err(in_use(&error));
         }
@@ -330,7 +341,7 @@ async fn supervise_until_ready(
 /// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
 /// sentinel or the actuator ends, because the others may wait for it.
 async fn until_ready(processes: &mut [Process], operator: &Common, within: Duration) -> Result<(), Failure> {
-    let has_newcomer = processes.iter().any(|it| it.is_admitted);
+    let has_admitted_party = processes.iter().any(|it| it.is_admitted);
     let started = Monotonic::now();
     for index in 0..processes.len() {
         let mut others: Vec<&mut Process> = processes.iter_mut().collect();
@@ -343,7 +354,8 @@ async fn until_ready(processes: &mut [Process], operator: &Common, within: Durat
         tokio::select! {
             biased;
             failure = failure_of_a_party(others) => return Err(failure),
-            () = until_removed(operator, &name), if has_newcomer => {
+            // An admitted party may have replaced this process.
+            () = until_removed(operator, &name), if has_admitted_party => {
                 output::note(&format!("{name} has left the organism: you can delete its folder"));
                 continue;
             }
@@ -368,7 +380,7 @@ async fn until_removed(operator: &Common, name: &str) {
     }
 }
 
-/// Waits until one of these processes ends that is not a node.
+/// Waits until one of these processes ends, and returns why it has ended. Ignores the nodes.
 async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
     processes.retain(|it| it.role != "node");
     loop {
@@ -381,12 +393,12 @@ async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
 
 /// Checks that the running nodes are from the same build as the executable that was started.
 async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
-    let file = build_id_of(binary)
+    let expected_build = build_id_of(binary)
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot read {}: {error}", binary.display())))?;
     let client = common.client("operator")?;
     for member in client.nodes.members() {
         let status = client.nodes.cluster(&member.name, client.left()).await?;
-        if status.build_id != file {
+        if status.build_id != expected_build {
             let text = format!("{} runs a different build than {}", member.name, binary.display());
             return Err(Failure::new(ExitCode::Error, text)
                 .hint("another process is already running on this folder: stop it first"));
@@ -395,6 +407,8 @@ async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Prints that the organism is ready, and what to do next. `needs_dir` says whether the suggested commands need
+/// `--dir`.
 fn print_running(
     folder: &Path,
     needs_dir: bool,
@@ -468,7 +482,7 @@ async fn watch(processes: &mut [Process]) -> bool {
 
 /// Waits until the user stops the command, or closes its terminal.
 pub async fn stopped() {
-    // Without a handler, the signal ends this process by itself.
+    // If no handler can be installed, this future never ends: the default action of SIGHUP then ends the process.
     let hangup = async {
         match signal(SignalKind::hangup()) {
             Ok(mut hangup) => drop(hangup.recv().await),

@@ -5,7 +5,10 @@
 //!                └─▶ processes that they call, in parallel ────┴▶ facts ─▶ judge ─▶ findings, the worst first
 //! ```
 //!
-//! It changes nothing. It also works before the journal has begun, and while all other hosts are down.
+//! The command first gathers *facts*: about each configuration on this host, and about each *peer*, a process that such
+//! a configuration calls. The module `judge` turns the facts into *findings*, which have the type `Trouble`.
+//!
+//! The command changes nothing. It also works before the journal has begun, and while all other hosts are down.
 
 mod access;
 mod account;
@@ -29,7 +32,7 @@ use redlatch_client::{Client, ClientConfig, Failure};
 use configuration::{Called, Configuration};
 use judge::{Contact, HostFacts, PeerFacts};
 
-/// How long each party may take to answer the question for the organism's state.
+/// How long each party may take to answer the request for the organism's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Options of `redlatch doctor`.
@@ -56,7 +59,7 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
         troubles.push(not_installed(folder));
     }
     let ((hosts, peers), problems, firewall) =
-        futures::join!(examine(&configurations), organism(&configurations), crate::firewall::trouble(folder));
+        futures::join!(examine(&configurations), organism_problems(&configurations), crate::firewall::trouble(folder));
     troubles.extend(firewall);
     troubles.extend(problems.into_iter().flatten().filter_map(of_problem));
     let now_ms = world::now_unix_ms();
@@ -73,15 +76,16 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     }
 }
 
-/// The problems that `status` names. `None` if the host has no client that may ask, which other findings explain.
-async fn organism(configurations: &[Configuration]) -> Option<Vec<Problem>> {
-    let own = configurations.iter().find(|it| it.kind.file == "client.toml")?;
-    let client = Client::open(ClientConfig::read(&own.path).ok()?).ok()?;
+/// The problems that `redlatch status` would report. `None` if this host has no usable `client.toml`, or if the request
+/// fails. Other findings then give the reason.
+async fn organism_problems(configurations: &[Configuration]) -> Option<Vec<Problem>> {
+    let client_config = configurations.iter().find(|it| it.kind.file == "client.toml")?;
+    let client = Client::open(ClientConfig::read(&client_config.path).ok()?).ok()?;
     let client = client.without_storing().with_deadline(STATUS_TIMEOUT);
     Some(client.status().await.ok()?.problems)
 }
 
-/// A finding, unless the organism is green despite the problem.
+/// Turns a problem of the organism into a finding. `None` if the organism is only degraded, and so still works.
 fn of_problem(problem: Problem) -> Option<Trouble> {
     (problem.effect != Effect::Degraded).then(|| Trouble {
         severity: Severity::Broken,
@@ -91,7 +95,7 @@ fn of_problem(problem: Problem) -> Option<Trouble> {
     })
 }
 
-/// Gathers all facts. Everything that may take time happens at the same time.
+/// Gathers the facts about each configuration and each peer. All requests that may take long run concurrently.
 async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerFacts>) {
     let mut hosts = Vec::new();
     // Several configurations of a host may call the same process.
@@ -107,7 +111,7 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
         let is_agent = is_of_agent(&configuration.path);
         let calls = calls.into_iter().filter(|it| !is_agent || it.role != Role::Sentinel);
         for process in calls.filter(|it| is_admitted(own_role, it.role)) {
-            // Call it with the credentials of the first configuration that has any.
+            // Call the process with the first usable credentials among the configurations that name it.
             let chosen = called.entry(process).or_default();
             *chosen = chosen.take().or_else(|| credentials.clone());
         }
@@ -118,14 +122,15 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
     (hosts, peers)
 }
 
-/// Whether a configuration lies beside the keys of an agent. The sentinel's firewall keeps agents out.
+/// Whether a configuration lies beside the keys of an agent. The sentinel is not tried with such a configuration,
+/// because the sentinel's firewall keeps agents out.
 fn is_of_agent(configuration: &Path) -> bool {
     let party = redlatch_base::file::read_file(&configuration.with_file_name("keys").join("party"));
     party.is_ok_and(|it| it.starts_with(b"agent/"))
 }
 
-/// Whether a process admits callers with this role. The actuator's hold line admits only gates and operators, but the
-/// configuration of every subject names it.
+/// Whether a process with the role `called` accepts this caller. The configuration of every subject has the address of
+/// the actuator's hold line, but only gates and operators may call it.
 fn is_admitted(caller: Option<Role>, called: Role) -> bool {
     called != Role::Actuator || !matches!(caller, Some(Role::Client | Role::Runner))
 }

@@ -5,7 +5,11 @@
 //!   resolvers, time servers, ssh ports, the administrator's rules ───────────────┴▶ nft ─▶ rules.nft, for the next boot
 //! ```
 //!
-//! This code runs as root, so it reads no file of the service. It verifies the rosters itself, from the genesis on.
+//! The firewall lets the process talk only to the *seats*, which are the parties of the roster, and to the hosts of
+//! `--allow`. The timer keeps the rules up to date when the roster or an address in DNS changes.
+//!
+//! This code runs as root, so it reads no file that the service can write. It keeps its own chain of rosters, and
+//! verifies that chain from the genesis on.
 
 mod host;
 mod rules;
@@ -52,19 +56,20 @@ pub struct Firewall {
     pub folder: PathBuf,
 }
 
-/// What `install` stores.
+/// The content of `callers.toml`, which `install` writes: who may call the process.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Callers {
     /// `sentinel` or `actuator`.
     pub role: String,
-    /// Fingerprint of the bundle that has named `seats`.
+    /// Fingerprint of the bundle or act from which `seats` was taken.
     pub bundle: String,
     /// The addresses that `install --allow` has named.
     pub allow: BTreeSet<String>,
     /// The ports on which `install` has seen an ssh server.
     pub ssh_ports: BTreeSet<u16>,
-    /// The hosts of calling seats, by name. The roster has no addresses of the founding parties.
+    /// The hosts of the seats that call this process, by name: the verifiers for a sentinel, and the sentinel for an
+    /// actuator. They are stored here because the roster has no addresses of the founding parties.
     pub seats: BTreeMap<String, Vec<String>>,
 }
 
@@ -95,22 +100,24 @@ pub(crate) struct Wanted {
     callers: Callers,
     genesis: GenesisV1,
     chain: RosterChain,
-    /// The number of new rosters. `None` if the nodes have shown no chain, so the stored one applies.
+    /// How many rosters the nodes have added to the stored chain. `None` if no node has provided the chain, so that
+    /// only the stored chain is used.
     pub new_rosters: Option<usize>,
     names: Names,
     rules: String,
 }
 
 impl Wanted {
-    /// Asks the nodes and the resolver. Changes nothing.
+    /// Computes the rules, with the roster from the nodes and the addresses from the resolver. Changes nothing.
     pub(crate) async fn find(folder: &Path, callers: Callers) -> Result<Wanted, Failure> {
         let config: ProcessConfig = read_toml(&folder.join(format!("{}.toml", callers.role)))?;
-        // A new namespace has no loopback address yet.
+        // Skip the loopback addresses, because a new network namespace does not have them yet.
         config.listen.values().map(SocketAddr::ip).filter(|it| !it.is_loopback()).try_for_each(host::check_local)?;
         let genesis = setup::read_genesis(&folder.join(&config.genesis))?.record().clone();
         let mut chain = rosters::read(&folder.join(FOLDER), &genesis)?;
         let installed = installed_roster(folder, &config)?;
         let new_rosters = follow(folder, &config, installed.as_ref(), &mut chain).await;
+        // Use the installed roster only while it is newer than the end of the chain.
         let roster = installed.as_ref().filter(|it| it.roster_epoch > chain.epoch()).unwrap_or(chain.roster());
         let openings = openings(&config, &callers, roster, |name| chain.has_removed(name));
         let known = file::read_if_exists(&folder.join(NAMES))?.map(|it| serde_json::from_slice(&it)).transpose();
@@ -130,7 +137,8 @@ impl Wanted {
         format!("table inet redlatch_{}", self.callers.role)
     }
 
-    /// A script that replaces the table in one transaction.
+    /// An nft script that replaces the table with `definition` in one transaction. Its first line has the digest of the
+    /// wanted rules.
     fn script(&self, definition: &str) -> String {
         let table = self.table();
         let digest = Digest::of(self.rules.as_bytes());
@@ -139,12 +147,14 @@ impl Wanted {
         )
     }
 
-    /// A script with the kernel's rules. It has only numbers, so a boot needs no resolver.
+    /// A script with the rules that the Linux kernel has loaded now. It contains no host names, so the next boot can
+    /// load it without a resolver.
     fn loaded(&self) -> Result<String, Failure> {
         Ok(self.script(&nft(&["--stateless", "list", &self.table()], "")?))
     }
 
-    /// Whether neither the wanted rules nor the kernel's have changed since the last load.
+    /// Whether the wanted rules are loaded. The last load has stored the digest of the wanted rules and the loaded
+    /// table in `rules.nft`. So that file differs if either has changed since.
     fn is_loaded(&self) -> bool {
         self.loaded().is_ok_and(|it| file::read_file(&self.folder.join(RULES)).is_ok_and(|old| old == it.as_bytes()))
     }
@@ -189,7 +199,7 @@ pub async fn refresh(Firewall { folder }: &Firewall) -> Result<Vec<String>, Fail
     Wanted::find(folder, callers).await?.apply()
 }
 
-/// Keeps `install` and the timer apart.
+/// Locks the firewall's folder, so that `install` and the timer never change the rules at the same time.
 pub(crate) fn lock(folder: &Path) -> Result<std::fs::File, Failure> {
     host::check_owner(folder)?;
     file::create_private_folder(&folder.join(FOLDER))?;
@@ -197,7 +207,7 @@ pub(crate) fn lock(folder: &Path) -> Result<std::fs::File, Failure> {
     Ok(rosters::lock(&folder.join(FOLDER).join("lock"))?)
 }
 
-/// What `doctor` reports.
+/// The first problem of the firewall, as a finding of `redlatch doctor`. `None` if there is no problem, or no firewall.
 pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
     const REFRESH: &str = "run `redlatch firewall` as root";
     let wanted = match Callers::read(folder) {
@@ -226,7 +236,8 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
     Some(Trouble { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })
 }
 
-/// The roster of the act with which a replaced party was installed. The nodes show it only after `root bring`.
+/// If this party was installed from an act of the root, returns the roster of that act. The nodes have this roster only
+/// after an operator has submitted the act with `root bring`.
 fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<RosterV1>, Failure> {
     if config.tls.roster.as_os_str().is_empty() {
         return Ok(None);
@@ -236,7 +247,8 @@ fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<Rost
     RosterV1::from_canonical(&file::read_file(&path)?).map(Some).map_err(|it| unusable(&path, it))
 }
 
-/// Extends the chain as far as the nodes prove it. Returns the number of new rosters. A failure changes nothing.
+/// Extends the chain as far as the nodes prove it. Returns the number of new rosters. After a failure, returns `None`
+/// and leaves the chain unchanged.
 async fn follow(
     folder: &Path,
     config: &ProcessConfig,
@@ -259,8 +271,11 @@ async fn follow(
     Some(summary.taken)
 }
 
-/// Who calls the process, and what it calls. A configured node counts before a roster names it, as a recovery needs.
-/// After a replacement the process tries the configured and the admitted address of a party, so both are open.
+/// Lists the connections that the firewall must allow: who may call each port of the process, and what the process
+/// calls.
+///
+/// A configured node is allowed even before a roster lists it, because a recovery needs that. After the root has
+/// replaced a party, the process tries both the configured and the admitted address, so both are allowed.
 fn openings(
     config: &ProcessConfig,
     callers: &Callers,
@@ -279,13 +294,15 @@ fn openings(
     }
     let verifiers = current(Service::Verifier, &BTreeMap::new());
     let new_sentinel = roster.sentinel_admission().and_then(|it| host_and_port(it.address.as_str()));
+    // Only a sentinel calls the actuator, and only its configuration has the key `actuator`.
     let new_actuator = config.actuator.as_ref().and(roster.actuator_admission()).map(|it| it.peer_address.to_string());
     let seats = callers.seats.iter().filter(|(name, _)| !has_left(name)).flat_map(|(_, hosts)| hosts);
-    let all = nodes.iter().chain(&verifiers).map(|(host, _)| host).chain(seats.clone()).chain(&callers.allow);
+    let all_callers = nodes.iter().chain(&verifiers).map(|(host, _)| host).chain(seats.clone()).chain(&callers.allow);
+    // An actuator listens on `red` and `hold`, and a sentinel on `service`. Keys that `[listen]` lacks are skipped.
     let listeners = [
         ("red", Line::Red, seats.cloned().chain(new_sentinel.map(|(host, _)| host)).collect()),
         ("hold", Line::Incoming, callers.allow.clone()),
-        ("service", Line::Incoming, all.cloned().collect()),
+        ("service", Line::Incoming, all_callers.cloned().collect()),
     ];
     let incoming =
         listeners.map(|(key, line, hosts)| Some(Opening { line, hosts, port: config.listen.get(key)?.port() }));

@@ -1,6 +1,11 @@
-//! The one change that admits a party. Pure, apart from the digests of two files.
+//! Builds the change that `redlatch admit` proposes to the persons, from the newcomer's enrolment, the operator's
+//! options and the rules in force. The only I/O is hashing the files of `--dataset` and `--rollback-plan`.
 //!
-//! All times count from the beginning of the day. So a repeated command builds the same change, and finds its intent.
+//! A newcomer either takes a *seat* in the roster, as a node or verifier, or becomes a *subject*: a client such as an
+//! agent, a person or a git gate. The *scopes* of a subject are the realms in which it may act.
+//!
+//! All times are computed from the beginning of the day. So a command that is repeated on the same day builds the same
+//! change, and finds the intent that already waits.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -29,7 +34,7 @@ use crate::found::{certificates, genesis};
 
 /// Default validity of an admission.
 const DAYS: u64 = 365;
-/// Every admission is valid for fewer days.
+/// An admission must be valid for fewer days than this.
 const DAYS_LIMIT: u64 = 3_650;
 
 /// What the operator says about the newcomer.
@@ -83,12 +88,13 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The named repositories and realms. A new one has its URL.
+    /// The values of `--repository` and `--realm`. An entry has a URL if the admission adds it to the organism.
     fn places(&self) -> Vec<(Name, Option<Text>)> {
         [&self.repositories[..], &self.realms].concat()
     }
 }
 
+/// Parses `NAME[=HOST:PORT]`. The effector's address becomes a URL, so that a realm is stored like a repository.
 fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
     let Some((name, address)) = text.split_once('=') else {
         return repository(text);
@@ -99,12 +105,14 @@ fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
 
 const UNFIT_URL: &str = "write a path or a URL without a login, because every party can read it";
 
+/// Whether the URL is empty, or may contain a secret: a password, or any login in an HTTP URL.
 fn is_unfit_url(url: &str) -> bool {
     let host = url.split_once("://").and_then(|(_, rest)| rest.split('/').next());
     let login = host.and_then(|it| it.rsplit_once('@'));
     url.is_empty() || login.is_some_and(|(login, _)| url.starts_with("http") || login.contains(':'))
 }
 
+/// Parses `NAME[=URL]`.
 fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
     let (name, url) = text.split_once('=').map_or((text, None), |(name, url)| (name, Some(url)));
     if url.is_some_and(is_unfit_url) {
@@ -129,7 +137,8 @@ impl Newcomer {
         Newcomer { enrolment, passkeys, node_ports: [port::NODE_PEERS, port::NODE_CLIENTS] }
     }
 
-    /// The enrolled person who adds this computer. For example, `anna-laptop` comes with passkeys of `anna`.
+    /// If the newcomer is another computer of a person, returns that person. For example, the newcomer `anna-laptop`
+    /// belongs to `anna` if its passkeys are those of `anna`.
     fn owner(&self) -> Option<&SubjectId> {
         let person = &self.passkeys.first()?.subject_id;
         self.enrolment.name.starts_with(&format!("{person}-")).then_some(person)
@@ -137,10 +146,10 @@ impl Newcomer {
 
     fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
         let party = &self.enrolment;
-        let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
+        let address_with = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
         let [peer_address, address] = match party.role {
-            PartyRole::Node => self.node_ports.map(at),
-            PartyRole::Verifier => [Text::default(), at(port::VERIFIER)],
+            PartyRole::Node => self.node_ports.map(address_with),
+            PartyRole::Verifier => [Text::default(), address_with(port::VERIFIER)],
             _ => Default::default(),
         };
         Ok(AdmissionV1 {
@@ -153,7 +162,7 @@ impl Newcomer {
     }
 }
 
-/// The admission of the party with this name, unless it is revoked.
+/// The admission that the rules record under this party's name. `None` if there is none, or if the party is revoked.
 pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a AdmissionV1> {
     let name = party.name.as_str();
     let roster = &rules.roster;
@@ -165,7 +174,8 @@ pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<
     admission.as_deref()
 }
 
-/// The admission at state time `now`, and the change that puts it into force. No change if it is in force.
+/// Returns the newcomer's admission at state time `now`, and the next change to propose for it. The change is `None` if
+/// the admission is already in force.
 ///
 /// # Errors
 /// [`Failure`] if the name is used, or if the options do not fit the party or the organism.
@@ -181,6 +191,7 @@ pub(super) fn of(
     check_options(newcomer, options)?;
     let admission = newcomer.admission(today + (options.days + 1) * DAY_MS)?;
     let current = admission_of(party, rules).filter(|it| it.enrolment == admission.enrolment);
+    // A party that is admitted with this enrolment needs no change, unless `--renew` would alter its admission.
     if let Some(current) = current.filter(|it| !options.renew || **it == admission) {
         for (name, _) in &options.repositories {
             options.first_rules.check_in_force(name, &options.subjects, rules)?;
@@ -188,7 +199,8 @@ pub(super) fn of(
         return Ok((current.clone(), None));
     }
     let change = Change { newcomer, options, rules, admission: Box::new(admission.clone()), today };
-    // The change repeats the other three seats, so one node's word for them is not enough.
+    // The change for a verifier lists all four seats. The other three are copied from one node's answer, so they must
+    // match the roster that the witnesses have signed.
     if party.role == PartyRole::Verifier && rules.roster.verifiers != rosters.roster().verifiers {
         let text = "a node shows other verifiers than those that the witnesses have signed";
         return Err(
@@ -213,7 +225,8 @@ pub(super) fn of(
     Ok((admission, Some(payload)))
 }
 
-/// Names the signing key or passkey, if the change adds nothing else. The admission then follows in another change.
+/// If the change only adds a signing key or a passkey, describes that key for the user. The admission itself then
+/// follows in another change.
 pub(super) fn new_key(payload: &ActionPayload) -> Option<String> {
     if let ActionPayload::SubjectChange(change) = payload
         && let SubjectPayload::Rotate(subject) = &**change
@@ -228,6 +241,7 @@ pub(super) fn new_key(payload: &ActionPayload) -> Option<String> {
     None
 }
 
+/// Refuses options that do not fit each other, or the newcomer's role.
 fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
     let role = newcomer.enrolment.role;
     let name = &newcomer.enrolment.name;
@@ -243,6 +257,7 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
     let has_other_changes = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
     let replaced_subject = options.replaces.as_ref().filter(|_| !role.has_seat());
+    // Each entry is a condition that reveals a mistake, and the message for that mistake.
     let mistakes = [
         (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
         (!(1..DAYS_LIMIT).contains(&options.days), "--days must be at least 1, and less than ten years"),
@@ -286,7 +301,8 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     }
 }
 
-/// A name is never used twice, because configurations and the journal may still have the old party under it.
+/// Refuses a name that a party has or had. Configurations and the journal may still refer to the old party by that
+/// name.
 fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) -> Result<(), Failure> {
     let name = party.name.as_str();
     let roster = &rules.roster;
@@ -316,30 +332,33 @@ struct Change<'a> {
     options: &'a Options,
     rules: &'a InForce,
     admission: Box<AdmissionV1>,
+    /// The state time at the beginning of the day.
     today: u64,
 }
 
 impl Change<'_> {
-    /// The next step for a subject that has lost its keys. The journal takes no new key and admission in one change.
+    /// The next change for a subject that has lost its keys. The journal does not accept a new signing key and an
+    /// admission in one change. So the first change replaces the key, and the second renews the admission.
     fn new_keys(self) -> Result<ActionPayload, Failure> {
         let party = &self.newcomer.enrolment;
-        let known = enrolled(self.rules, &party.name).filter(|it| Some(it.actor_kind) == party.role.actor_kind());
-        let known = known.ok_or_else(|| {
+        let existing = enrolled(self.rules, &party.name).filter(|it| Some(it.actor_kind) == party.role.actor_kind());
+        let existing = existing.ok_or_else(|| {
             Failure::usage(format!("cannot replace {}: the organism has no such party", party.party()))
                 .hint("for a newcomer, leave out --replaces; a revoked party needs a new name")
         })?;
         let public_key = genesis::key(party, "signing")?;
-        if known.public_key == public_key {
+        if existing.public_key == public_key {
             return self.renewal();
         }
         Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(ClientIdentityV1 {
             public_key,
             enrollment_evidence: Digest::of(party.fingerprint().as_bytes()),
             admission_optional: None,
-            ..known.clone()
+            ..existing.clone()
         }))))
     }
 
+    /// The change that gives the new admission to an existing node, verifier or subject with the same name and keys.
     fn renewal(self) -> Result<ActionPayload, Failure> {
         let party = &self.newcomer.enrolment;
         let roster = &self.rules.roster;
@@ -373,6 +392,7 @@ impl Change<'_> {
         })
     }
 
+    /// The change that adds a node as a learner, with a number that no node has ever had.
     fn node(self, rosters: &RosterChain) -> Result<ActionPayload, Failure> {
         let nodes = &self.rules.roster.nodes;
         let find = |name: &String| {
@@ -390,6 +410,7 @@ impl Change<'_> {
         Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))))
     }
 
+    /// The change that gives the newcomer the seat of the verifier that `--replaces` names.
     fn verifier(self) -> Result<ActionPayload, Failure> {
         let party = &self.newcomer.enrolment;
         let mut seats = self.rules.roster.verifiers.clone();
@@ -407,10 +428,11 @@ impl Change<'_> {
         Ok(ActionPayload::VerifierSetChange(seats))
     }
 
-    /// The next step for another computer of an enrolled person. It gives that person no second voice.
+    /// The next change for another computer of an enrolled person. Each new passkey is enrolled first, in a change of
+    /// its own. Then the computer is admitted as a subject of that person, so the person still counts as one approver.
     fn computer_of(self, person: &SubjectId) -> Result<ActionPayload, Failure> {
         let is_person = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Human && it.person() == person;
-        let known = enrolled(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
+        let owner = enrolled(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
             Failure::usage(format!("the passkeys belong to {person}, but the organism has no such person"))
                 .hint("for a newcomer, give redlatch enrol and redlatch console enrol the same name")
         })?;
@@ -419,15 +441,15 @@ impl Change<'_> {
             return Ok(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone()))));
         }
         let subject = ClientIdentityV1 {
-            scopes: known.scopes.clone(),
+            scopes: owner.scopes.clone(),
             person_optional: Some(person.clone()),
-            ..self.client(ActorKind::Human)?
+            ..self.identity(ActorKind::Human)?
         };
         let admitted = AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None };
         Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted)))))
     }
 
-    fn client(&self, actor_kind: ActorKind) -> Result<ClientIdentityV1, Failure> {
+    fn identity(&self, actor_kind: ActorKind) -> Result<ClientIdentityV1, Failure> {
         let party = &self.newcomer.enrolment;
         Ok(ClientIdentityV1 {
             subject_id: genesis::name(party)?,
@@ -444,8 +466,10 @@ impl Change<'_> {
         })
     }
 
+    /// The change that admits a subject. If the options give a URL, the subject is a git gate or an effector, and the
+    /// change also adds its repository or realm.
     fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
-        let subject = self.client(actor_kind)?;
+        let subject = self.identity(actor_kind)?;
         if let [(name, Some(url))] = &self.options.places()[..] {
             let repository = RepositoryV1 { name: name.clone(), url: url.clone() };
             return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
@@ -466,13 +490,14 @@ impl Change<'_> {
         })))
     }
 
-    /// The realms of a subject. Persons and operators also act on the organism.
+    /// The realms in which the new subject may act: those that the options name, or else the default realms. Persons
+    /// and operators also get the realm of the organism itself.
     fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
-        let known = repositories(self.rules);
+        let known_realms = repositories(self.rules);
         let named = &self.options.places();
-        let listed = || known.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+        let listed = || known_realms.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         for (name, url) in named {
-            let is_known = known.contains(name) || name.as_str() == ORGANISM_REALM;
+            let is_known = known_realms.contains(name) || name.as_str() == ORGANISM_REALM;
             let is_effector = |it: &ClientIdentityV1| {
                 it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none() && it.scopes.contains(name)
             };
@@ -487,24 +512,25 @@ impl Change<'_> {
                 return Err(Failure::usage(format!("the name {name} is used"))
                     .hint("choose another name; for one more git gate of a repository, leave out the URL"));
             }
-            if !known.contains(name) && url.is_none() {
+            if !known_realms.contains(name) && url.is_none() {
                 return Err(Failure::usage(format!("the organism has no repository named {name}"))
                     .hint(format!("it has {}; a git gate with --repository NAME=URL adds one", listed())));
             }
         }
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
         if scopes.is_empty() || (governs(kind) && self.options.repositories.is_empty()) {
-            // An agent gets the realm of an effector only by name.
-            let usual = if governs(kind) {
-                Vec::from_iter(known.iter().cloned())
+            // By default, persons and operators get all realms. Other subjects get the only repository, and the realm
+            // of an effector only if the options name that realm.
+            let defaults = if governs(kind) {
+                Vec::from_iter(known_realms.iter().cloned())
             } else {
-                self.rules.repositories_among(&known)
+                self.rules.repositories_among(&known_realms)
             };
-            let is_ambiguous = usual.len() > 1 && !governs(kind);
+            let is_ambiguous = defaults.len() > 1 && !governs(kind);
             if kind == ActorKind::Gate || is_ambiguous {
                 return Err(Failure::usage("--repository is missing").hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
-            scopes.extend(usual);
+            scopes.extend(defaults);
         }
         if governs(kind) {
             scopes.extend(Name::new(ORGANISM_REALM).ok());
@@ -512,7 +538,7 @@ impl Change<'_> {
         Ok(scopes.into_iter().collect())
     }
 
-    /// The subjects that get a new repository.
+    /// The subjects that may act on a new repository: all persons and operators, and those that `--for` names.
     fn users(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
         let named = &self.options.subjects;
         if let Some(unknown) = named.iter().find(|it| enrolled(self.rules, it.as_str()).is_none()) {
@@ -525,7 +551,8 @@ impl Change<'_> {
         Ok(sorted.into_iter().collect())
     }
 
-    /// A grant at A1 for landings of low risk on the subject's branches.
+    /// A grant at A1 for landings of low risk on all branches of the subject's repositories. `None` without
+    /// `--dataset`.
     fn first_grant(&self, subject: &ClientIdentityV1) -> Result<Option<PromotionPayload>, Failure> {
         let (Some(dataset), Some(plan)) = (&self.options.dataset, &self.options.rollback_plan) else {
             return Ok(None);

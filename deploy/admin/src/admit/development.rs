@@ -30,11 +30,13 @@ pub(super) struct LocalParty {
     diagnostics: SocketAddr,
     /// A free port for the callers of a brain.
     port: u16,
-    /// The founding persons whose authenticators are files.
+    /// The persons in whose name the command approves the admission. Their authenticators are files in the organism's
+    /// folder.
     pub(super) approvers: Vec<SubjectId>,
 }
 
-/// Creates the keys of a party, or reads them again.
+/// Creates the folder and the keys of a new party. If the command is repeated, reads the existing keys. `names` holds
+/// the command's positional arguments, which must be exactly one name.
 pub(super) fn enrol(
     organism: Option<&Path>,
     client: &Client,
@@ -56,6 +58,7 @@ pub(super) fn enrol(
     let name = name.to_string_lossy();
     check_name(&name).map_err(|why| usage(&why))?;
     let folder = organism.join(if role.has_seat() { "nodes" } else { "clients" }).join(&*name);
+    // A folder with `keys` comes from an earlier run of this command. Any other folder belongs to a founding party.
     if folder.exists() && !folder.join("keys").exists() {
         return Err(usage(&format!("the organism has a party named {name}")).hint("choose a new name"));
     }
@@ -110,7 +113,7 @@ impl LocalParty {
         Ok(Some((sandbox, repositories.collect())))
     }
 
-    /// The first repository, where the first verifier finds it.
+    /// The name and source of the organism's first repository, read from the configuration of the verifier `v1`.
     fn first_repository(&self) -> Result<Repository, Failure> {
         let file = self.folder.join("../../verifiers/v1/verifier.toml");
         let config: serde_json::Value = config::load(&Sources::none().file(&file))?;
@@ -118,6 +121,7 @@ impl LocalParty {
         Ok(Repository { name: setting("repository").to_owned(), source: setting("source").into() })
     }
 
+    /// The settings that `redlatch install` would take from its options on a real host.
     fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
         let has_authenticator = self.folder.join(authenticator::FILE).exists();
         let runner = self.first_runner()?;
@@ -139,7 +143,8 @@ impl LocalParty {
         })
     }
 
-    /// Writes the party's files. Returns its configuration file, and the next step.
+    /// Writes the party's files. Returns the path of its configuration file, and a text that tells the user what to do
+    /// next.
     pub(super) fn install(&self, party: &Enrolment, public: &PublicFile) -> Result<(PathBuf, String), Failure> {
         let host = self.settings(party)?;
         for (name, bytes) in public.files(party, &self.folder, &host, None)? {

@@ -1,4 +1,5 @@
-//! The first rules of a new repository. Persons decide them together with the admission of its gate.
+//! The first rules of a new repository: its protected refs, its check, and whether persons approve changes or single
+//! commits. `redlatch admit` proposes these rules in the same intent as the admission of the repository's git gate.
 
 use clap::Args;
 use redlatch_client::Failure;
@@ -36,7 +37,8 @@ impl FirstRules {
         *self == FirstRules::default()
     }
 
-    /// The next constitution, with these rules for the repository `name`. `None` without rules.
+    /// The next constitution, with these rules for the repository `name`. `None` if no option sets a rule.
+    /// `users` are the subjects of `--for`.
     pub(super) fn constitution(
         &self,
         name: &Name,
@@ -59,7 +61,8 @@ impl FirstRules {
         Ok(Some(Box::new(next)))
     }
 
-    /// Refuses a repeated command whose rules are not in force, because a repeat proposes nothing.
+    /// Fails if these rules are not in force. The caller uses this when the git gate is already admitted: the command
+    /// then proposes nothing, so it would silently ignore other rules.
     pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
         let current = &rules.constitution;
         let are_in_force = self.protection(name)?.is_none_or(|it| current.protections.contains(&it))
@@ -78,6 +81,7 @@ impl FirstRules {
         (!self.protect.is_empty()).then(|| protection.record().map_err(Failure::usage)).transpose()
     }
 
+    /// The check that `--check` describes, or `None` without that option. The runners among `users` run it.
     fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckV1>, Failure> {
         let Some(command) = &self.check else {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! Builds the file for the newcomer from the operator's own configuration.
+//! Builds `NAME.admission`, the public file from which an admitted newcomer installs its host. The addresses and pins
+//! in the file come from the operator's own configuration.
 
 use std::path::Path;
 
@@ -27,6 +28,8 @@ pub(super) fn of(
     let (addresses, pins) = contacts(client, folder, party.role)?;
     let node = rules.roster.nodes.iter().find(|it| it.name.as_str() == name);
     let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
+    // A gate gets only its own realms, and its number is the count of older gates. Any other party gets all
+    // repositories, and its number is its node id, or 0 if it is not a node.
     let (repositories, number) = match gates.clone().find(|it| it.subject_id.as_str() == name) {
         Some(gate) => (gate.scopes.clone(), gates.filter(|it| it.created_at < gate.created_at).count() as u64),
         None => (rules.repositories_among(&change::repositories(rules)), node.map_or(0, |it| it.node_id.0)),
@@ -49,10 +52,11 @@ pub(super) fn of(
     })
 }
 
-/// Addresses and pins of the parties without an admission, as far as a party with this role calls them.
+/// The addresses and pins that a newcomer with this role needs to call the parties that have no admission, such as the
+/// founding nodes. For admitted parties, the newcomer finds both in the roster.
 ///
 /// # Errors
-/// [`Failure`] if the configuration lacks one.
+/// [`Failure`] if the operator's configuration lacks one of these addresses.
 pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<(Addresses, Pins), Failure> {
     let config = client.config();
     let roster = client.rosters().roster();

@@ -1,6 +1,8 @@
-//! Gives each agent that `redlatch attach` connects a name of its own, so that a RED can stop it alone.
+//! `redlatch attach` connects a coding agent to an organism. In a development organism, this module admits each such
+//! agent as a separate subject, so that a RED can stop that agent alone.
 //!
-//! The new agent gets the scopes and the grant that the subject `agent` has at that moment, and never more.
+//! Every development organism begins with one subject named `agent`, the *first agent*. The new agent gets the scopes
+//! and the grant that the first agent has at that moment, and never more.
 
 use std::path::Path;
 
@@ -22,14 +24,15 @@ use crate::found::enrolment::check_name;
 
 /// The agent of every development organism.
 const FIRST_AGENT: &str = "agent";
-/// The folder with one file for each attached agent. The file is empty until the agent is complete.
+/// The folder with one file for each attached agent. The file stays empty until the agent's setup is complete.
 const ATTACHED: &str = "attached";
 
-/// The options with which an attached agent acts. In a development organism, its name is that of `--as`, or else
-/// `default_name`. Admits the agent if it is new.
+/// Returns the global options with which an attached agent acts. In a development organism, they select the subject
+/// that `--as` names, or else `default_name`, and this function admits that subject if it is new. In any other
+/// organism, the options are unchanged.
 ///
 /// # Errors
-/// [`Failure`] if the admission fails. A repeat continues.
+/// [`Failure`] if the admission fails. A repeated call continues the unfinished setup.
 pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Failure> {
     let Some(folder) = common.dir.as_deref().filter(|it| common.config.is_none() && it.join("DEVELOPMENT").exists())
     else {
@@ -85,7 +88,7 @@ fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> 
     rules.subjects.iter().find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
 }
 
-/// The operator and the rules, if the keys in the folder can admit an agent now.
+/// Returns the operator's client and the rules in force. Fails unless the keys in the folder can admit an agent now.
 async fn ready_operator(folder: &Path) -> Result<(Client, InForce), Failure> {
     let client = Common::of_folder(folder).current_client("operator").await?.with_reporter(Reporter::default());
     let rules = client.in_force().await?;
@@ -101,7 +104,7 @@ async fn ready_operator(folder: &Path) -> Result<(Client, InForce), Failure> {
     Err(Failure::new(ExitCode::Refused, obstacle))
 }
 
-/// Tells the new agent where the first one finds the repositories and the brain.
+/// Copies the addresses of the repositories and the brain from the first agent's configuration to the new agent's.
 fn copy_addresses(folder: &Path, name: &str) -> Result<(), Failure> {
     let path = |name: &str| folder.join("clients").join(name).join("client.toml");
     let first: toml::Table = config::load(&Sources::none().file(path(FIRST_AGENT)))?;
@@ -110,39 +113,49 @@ fn copy_addresses(folder: &Path, name: &str) -> Result<(), Failure> {
     Ok(file::replace_file(&path(name), config::print(&own)?.as_bytes(), Access::Public)?)
 }
 
-/// The journal raises a grant by one tier at a time.
+/// Promotes the agent `name` until it has the tier of the first agent. This takes several promotions, because the
+/// journal raises a grant by only one tier at a time.
 async fn copy_grant(folder: &Path, operator: &Client, name: &str) -> Result<(), Failure> {
     let agent: SubjectId = name.parse().map_err(|_| Failure::usage("the name is invalid"))?;
-    let notice = file::digest_file(&folder.join("DEVELOPMENT"))?;
+    // A promotion needs the digests of a dataset and a rollback plan. The file `DEVELOPMENT` stands in for both.
+    let stand_in_digest = file::digest_file(&folder.join("DEVELOPMENT"))?;
     loop {
         let client = operator.for_call().await?;
         let now = client.signed_status().await?.record().state_time;
-        let Some(promotion) = next_promotion(&client.in_force().await?, &agent, notice, now) else { return Ok(()) };
+        let Some(promotion) = next_promotion(&client.in_force().await?, &agent, stand_in_digest, now) else {
+            return Ok(());
+        };
         let payload = ActionPayload::GrantChange(Box::new(GrantPayload::Promote(promotion)));
         grow::decide(folder, &client, propose_once(&client, payload).await?).await?;
     }
 }
 
-/// `None` if the agent has reached the tier of the first agent.
-fn next_promotion(rules: &InForce, agent: &SubjectId, notice: Digest, now: u64) -> Option<PromotionPayload> {
-    let highest = |name: &str| {
+/// The promotion that raises the agent by one tier. `None` if the agent has reached the tier of the first agent, or if
+/// the first agent has no valid grant.
+fn next_promotion(rules: &InForce, agent: &SubjectId, stand_in_digest: Digest, now: u64) -> Option<PromotionPayload> {
+    let highest_grant = |name: &str| {
         let grants = rules.grants.iter().map(|(it, _)| it);
         grants.filter(|it| it.subject_id.as_str() == name && it.expires_at > now).max_by_key(|it| it.max_tier)
     };
-    let model = highest(FIRST_AGENT)?;
-    let old = highest(agent.as_str());
-    let reached = old.map_or(Tier::A0, |it| it.max_tier);
+    let first_agent_grant = highest_grant(FIRST_AGENT)?;
+    let current_grant = highest_grant(agent.as_str());
+    let reached = current_grant.map_or(Tier::A0, |it| it.max_tier);
     let grant = AutonomyGrantV1 {
         subject_id: agent.clone(),
-        max_tier: Tier::ALL.iter().copied().find(|it| *it > reached && *it <= model.max_tier)?,
+        max_tier: Tier::ALL.iter().copied().find(|it| *it > reached && *it <= first_agent_grant.max_tier)?,
         promotion_receipt_id: Digest::ZERO,
         issued_at: now,
         constitution_epoch: rules.constitution.constitution_epoch,
         autonomy_epoch: rules.epoch.autonomy_epoch.next(),
         delegate_subject_ids: Vec::new(),
         restorable_tier_optional: None,
-        ..old.unwrap_or(model).clone()
+        ..current_grant.unwrap_or(first_agent_grant).clone()
     };
-    let replaces_optional = old.map(AutonomyGrantV1::id);
-    Some(PromotionPayload { grant, replaces_optional, dataset_digest: notice, rollback_digest: notice })
+    let replaces_optional = current_grant.map(AutonomyGrantV1::id);
+    Some(PromotionPayload {
+        grant,
+        replaces_optional,
+        dataset_digest: stand_in_digest,
+        rollback_digest: stand_in_digest,
+    })
 }

@@ -1,4 +1,5 @@
-//! The brain of a development organism: its admission, its served paths, and its address for clients and workers.
+//! Sets up the brain for `redlatch dev --brain`: admits it, lets it serve all paths, and writes its address into the
+//! configurations of clients and workers.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -42,13 +43,13 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
     Ok(())
 }
 
-/// Writes the brain's address into each client's configuration that names no brain.
+/// Writes the brain's address into the configuration of each client that has no `brain` key yet.
 pub(super) fn announce(folder: &Path, brain: &Process) -> Result<(), Failure> {
     let clients = ProcessKind { file: "client.toml", ..BRAIN };
     write_address(folder, &clients, brain.address("clients")?, |_| true).map(drop)
 }
 
-/// Gives the address of a running brain to each worker that names no brain, and restarts these workers.
+/// Gives the address of a running brain to each worker that has no `brain` key yet, and restarts these workers.
 pub(super) async fn connect_workers(folder: &Path, processes: &mut Processes, ready: Duration) -> Result<(), Failure> {
     let Some(brain) = processes.all().iter().find(|it| it.role == BRAIN.role) else { return Ok(()) };
     let files = write_address(folder, &RUNNER, brain.address("clients")?, is_worker)?;
@@ -59,7 +60,8 @@ fn is_worker(settings: &toml::Table) -> bool {
     settings.contains_key(WORKER)
 }
 
-/// Returns the changed files.
+/// Adds the key `brain` to each configuration of this kind that lacks it and that `is_caller` accepts. Returns the
+/// changed files.
 fn write_address(
     folder: &Path,
     kind: &ProcessKind,
@@ -71,6 +73,7 @@ fn write_address(
     for path in configurations(folder, kind)?.values() {
         let settings: toml::Table = config::load(&Sources::none().file(path))?;
         if is_caller(&settings) && !settings.contains_key("brain") {
+            // The line goes first, because a top-level key must precede all sections. A byte order mark is dropped.
             let old = file::read_file(path)?;
             let old = old.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&old);
             file::replace_file(path, &[line.as_bytes(), old].concat(), Access::Private)?;

@@ -1,4 +1,5 @@
-//! Makes the gated copy of the user's repository.
+//! Makes the *gated copy* when `redlatch dev --repo` creates an organism. The copy is a bare clone of the user's
+//! repository with the hooks of the git gate. Commits land in the copy, and not in the user's repository.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -34,7 +35,7 @@ struct Local {
 }
 
 impl Local {
-    /// The repository that has this folder. `None` for any other address.
+    /// The repository that contains the folder `repo`. `None` if `repo` is a remote URL, or is outside any repository.
     fn find(repo: &str) -> Option<Local> {
         let git = Git::in_folder(Path::new(repo.strip_prefix("file://").unwrap_or(repo)));
         let top = git
@@ -56,13 +57,15 @@ impl Local {
         Some(path.map_or(url, |it| it.display().to_string()))
     }
 
-    /// The project's default branch and the reason for it, unless HEAD of the copy is the best guess.
+    /// Returns the project's default branch, and a phrase that tells the user how it was found. `None` means that the
+    /// copy should keep the HEAD that it was cloned with. `is_from_origin` says that the copy was cloned from the
+    /// origin of this repository.
     fn default_branch(&self, is_from_origin: bool) -> Option<(String, &'static str)> {
         let target = self.git.line(&["symbolic-ref", &format!("{TRACKING}HEAD")]).unwrap_or_default();
         if let Some(name) = target.strip_prefix(TRACKING).filter(|_| self.has(&target)) {
             return Some((name.to_owned(), "from origin/HEAD"));
         }
-        // HEAD of a bare repository is a decision. In a work tree, it is only the branch in use.
+        // In a bare repository, HEAD names the default branch. In a work tree, it only names the branch in use.
         if is_from_origin || self.git.line(&["rev-parse", "--is-bare-repository"]).ok()? == "true" {
             return None;
         }
@@ -88,16 +91,16 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
     let local = Local::find(repo);
     let source = local.as_ref().map_or(repo, |it| &it.top);
     let origin = local.as_ref().and_then(Local::origin);
-    // A gate needs the whole history. The origin of a shallow or partial clone has it.
+    // A git gate needs the whole history. If the user's clone is shallow or partial, take the history from its origin.
     let is_incomplete = local.as_ref().is_some_and(|it| it.git.is_shallow() || it.git.promisor().is_some());
-    let history = origin.as_deref().filter(|_| is_incomplete);
-    let copy = clone(source, history, gated)?;
+    let history_source = origin.as_deref().filter(|_| is_incomplete);
+    let copy = clone(source, history_source, gated)?;
     let mut notes = Vec::from_iter(
-        history.map(|_| format!("{source} lacks a part of its history, so the copy has that part from origin")),
+        history_source.map(|_| format!("{source} lacks a part of its history, so the copy has that part from origin")),
     );
     let mut reason = "from HEAD";
     if let Some(local) = &local {
-        if let Some((name, why)) = local.default_branch(history.is_some()) {
+        if let Some((name, why)) = local.default_branch(history_source.is_some()) {
             let branch = format!("refs/heads/{name}");
             if !local.has(&branch) {
                 fetch(&copy, source, &[&format!("+{TRACKING}{name}:{branch}")])?;
@@ -121,28 +124,30 @@ fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
     Ok(notes)
 }
 
-/// Clones `source` to `gated`. With a `history`, it clones that first, and then adds the branches and tags of `source`.
-fn clone(source: &str, history: Option<&str>, gated: &Path) -> Result<Git, Failure> {
+/// Clones `source` to `gated`. If `history_source` is given, clones that repository instead, and then adds the branches
+/// and tags of `source`.
+fn clone(source: &str, history_source: Option<&str>, gated: &Path) -> Result<Git, Failure> {
     let settings = settings_around_caller();
     let connected = |git: Git| settings.iter().fold(git.for_remote(), |git, (name, value)| git.with(name, value));
     let options = ["clone", "-q", "--bare", "--no-local", "--template=", "--end-of-options"];
-    let first = history.unwrap_or(source);
+    let first = history_source.unwrap_or(source);
     let path = gated.to_string_lossy();
     let cloned = connected(Git::in_folder(Path::new("."))).run(&[&options[..], &[first, &path]].concat());
-    cloned.map_err(|error| match history {
+    cloned.map_err(|error| match history_source {
         Some(_) => {
             Failure::from(error).hint(format!("{source} lacks a part of its history, so its origin must answer"))
         }
         None => error.into(),
     })?;
     let copy = connected(Git::of_directory(gated));
-    if history.is_some() {
+    if history_source.is_some() {
         fetch(&copy, source, &["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"])?;
     }
     if copy.is_shallow() { Err(shallow(source)) } else { Ok(copy) }
 }
 
-/// Fetches refs into the copy. Git only warns about a ref whose history is missing.
+/// Fetches refs into the copy. Git only warns about a ref whose history is missing, so this function turns that warning
+/// into an error.
 fn fetch(copy: &Git, source: &str, refspecs: &[&str]) -> Result<(), Failure> {
     let options = ["fetch", "-q", "--no-tags", "--end-of-options", source];
     let output = copy.success(&[&options, refspecs].concat())?;
@@ -171,7 +176,8 @@ fn fetch_lfs(copy: &Git, branch: &str, from: &str) -> Option<String> {
     ))
 }
 
-/// Links or copies all files below a folder, if that exists. Git LFS never changes a stored file.
+/// Hard-links or else copies all files below `from`, if that folder exists. Links are safe here, because Git LFS never
+/// changes a stored file.
 fn link_files(from: &Path, to: &Path) -> io::Result<()> {
     if !from.is_dir() {
         return Ok(());
@@ -191,7 +197,7 @@ fn link_files(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
-    // The hooks keep this path. With `..` in it, they would need the current folder for ever.
+    // The hooks store this path. If it contained `..`, it would only work as long as the current folder exists.
     let organism = organism.canonicalize().map_err(FileError::io("find", organism))?;
     let mut install = Command::new(binary("redlatch")?);
     install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism).args(["gate", "install", "--repo", gated]);

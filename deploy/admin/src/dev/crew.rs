@@ -1,4 +1,8 @@
-//! The workers and reviewers of a development organism: their providers, their keys, and a first brief.
+//! Sets up the *crew* of a development organism: the workers and reviewers that `redlatch dev --worker --reviewer` asks
+//! for. Each *member* of the crew is a service that runs a *provider*, which is a coding agent or model.
+//!
+//! This module finds the provider's programs and API keys, admits new members, writes their configurations, and writes
+//! a template for the brief of a first mission.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -44,9 +48,9 @@ pub(super) struct Member {
     name: String,
     folder: PathBuf,
     provider: Provider,
-    /// What the sandbox must show of the program.
+    /// The files and folders that must be visible in the sandbox, so that the provider's programs can run.
     programs: Vec<PathBuf>,
-    /// The key files to write.
+    /// The API keys to write: the path of each key file, and its content.
     keys: Vec<(PathBuf, Zeroizing<String>)>,
 }
 
@@ -55,7 +59,7 @@ fn usage(text: String) -> Failure {
 }
 
 impl CrewOptions {
-    /// Finds programs and keys. Changes nothing.
+    /// Returns one member for each `--worker` and `--reviewer`, with its programs and keys. Writes nothing.
     ///
     /// # Errors
     /// [`Failure`] if a program or a key is missing.
@@ -93,7 +97,8 @@ impl CrewOptions {
     }
 }
 
-/// The program with which a line begins, if it is in the user's `PATH` or has an absolute path.
+/// Finds the program that a command line runs, after any `NAME=VALUE` words. `None` unless the program is in the user's
+/// `PATH`, or has an absolute path.
 fn find_program(line: &str, variables: Variables<'_>) -> Option<PathBuf> {
     let name = line.split_whitespace().find(|it| !it.contains('='))?;
     let folders = variables("PATH")?;
@@ -101,8 +106,11 @@ fn find_program(line: &str, variables: Variables<'_>) -> Option<PathBuf> {
     paths.find(|it| it.is_absolute() && it.is_file())
 }
 
-/// A program, and the target of its link. An update points that link to another file of the folder `versions`.
-/// A program from npm also needs the packages beside it.
+/// Returns the two paths that the sandbox needs for a program: the program, which may be a link, and the link's target.
+///
+/// If the target is in a folder `versions`, the second path is that folder, because an update points the link to
+/// another file there. For a program from npm, it is the outermost `node_modules`, because the program needs other
+/// packages.
 fn installed_files(program: PathBuf) -> [PathBuf; 2] {
     let real = program.canonicalize().unwrap_or_else(|_| program.clone());
     let versions = real.parent().filter(|it| it.ends_with("versions"));
@@ -110,7 +118,9 @@ fn installed_files(program: PathBuf) -> [PathBuf; 2] {
     [program, versions.or(packages).unwrap_or(&real).to_owned()]
 }
 
-/// Takes keys from their variables. Only files directly in the service's folder are ever written.
+/// Reads the provider's API keys from the user's variables, and returns each key with the file that is to hold it. A
+/// variable may be unset if its file exists. Only files directly in the service's folder are returned, so that no other
+/// file is overwritten.
 fn keys(
     provider: &Provider,
     folder: &Path,
@@ -137,17 +147,19 @@ pub(super) fn roles(members: &[Member]) -> Vec<(String, &'static str)> {
     members.iter().map(|it| (it.name.clone(), it.provider.role)).collect()
 }
 
+/// Whether the organism has a runner, worker or reviewer with this name.
 pub(super) fn is_service(organism: &Path, name: &str) -> bool {
     organism.join("clients").join(name).join("runner.toml").exists()
 }
 
-/// Gives each service that exists its provider and its keys, in place of earlier ones.
+/// Writes the provider and the keys of each member that the organism already has. They replace the earlier settings.
 ///
 /// # Errors
 /// [`Failure`] if the organism has more services of a role than the options name.
 pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failure> {
     for role in [WORKER, REVIEWER] {
         let given = members.iter().filter(|it| it.provider.role == role).count();
+        // If the name after the last given member exists too, the options leave out a service.
         if let Some(name) = names(role).nth(given).filter(|it| given > 0 && is_service(organism, it)) {
             return Err(usage(format!("the organism in {} also has {name}", organism.display()))
                 .hint(format!("give --{role} once for each {role}, or leave it out")));
@@ -166,11 +178,13 @@ pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Co
         output::note(&format!("adding {}", member.name));
         member.admit(organism, operator).await?;
         let load = |name: &str| Sources::none().file(organism.join("clients").join(name).join("client.toml"));
-        let own: ClientConfig = config::load(&load(&member.name))?;
-        let first: ClientConfig = config::load(&load("runner"))?;
+        // The new service gets the repositories and the sandbox of the first runner.
+        let member_config: ClientConfig = config::load(&load(&member.name))?;
+        let runner_config: ClientConfig = config::load(&load("runner"))?;
         let (_, sandbox) = grow::read_service(&organism.join("clients/runner/runner.toml"))?;
-        let own = ClientConfig { repositories: first.repositories, ..own };
-        let service = runner::config(own, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
+        let member_config = ClientConfig { repositories: runner_config.repositories, ..member_config };
+        let service =
+            runner::config(member_config, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
         let file = member.folder.join("runner.toml");
         file::create_file(&file, config::print(&service)?.as_bytes(), Access::Private)?;
         member.configure()?;
@@ -180,11 +194,13 @@ pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Co
 }
 
 impl Member {
-    /// A worker gets the tier that it would have in a new organism, unless an evidence rule demands that it earns it.
+    /// Admits this member as an agent. A worker is then promoted to A3, the tier that it would have in a new organism.
+    /// If an evidence rule is in force, the worker must earn that tier instead.
     async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
         let (client, rules, _) = grow::own_check(operator).await?;
         let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
         let is_worker = self.provider.role == WORKER;
+        // A grant needs a dataset and a rollback plan. The file `DEVELOPMENT` stands in for both.
         let notice = organism.join("DEVELOPMENT").display().to_string();
         let files = ["--dataset", &notice, "--rollback-plan", &notice];
         if is_worker {
@@ -216,6 +232,8 @@ impl Member {
         Ok(())
     }
 
+    /// Writes the key files, and updates `runner.toml`: sets the provider, and makes its programs visible in the
+    /// sandbox.
     fn configure(&self) -> Result<(), Failure> {
         for (file, key) in &self.keys {
             file::replace_file(file, key.trim().as_bytes(), Access::Private)?;
@@ -234,7 +252,8 @@ impl Member {
     }
 }
 
-/// Writes a brief that lacks only its texts, unless the organism has one or has no worker.
+/// Writes a brief in which the user only has to fill in the goal and the work. Does nothing if the file exists, or if
+/// the organism has no worker.
 pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<(), Failure> {
     if organism.join(BRIEF_FILE).exists() || !is_service(organism, WORKER) {
         return Ok(());
@@ -251,7 +270,7 @@ pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<
     Ok(file::create_file(&organism.join(BRIEF_FILE), brief.as_bytes(), Access::Public)?)
 }
 
-/// The commands that lead to the first mission. With `needs_dir`, the first one names the organism.
+/// The commands that lead to the first mission. With `needs_dir`, they begin with an export of `REDLATCH_DIR`.
 pub(super) fn next_commands(organism: &Path, needs_dir: bool) -> String {
     let folder = organism.display().to_string().replace('\'', r"'\''");
     let commands = [

@@ -1,4 +1,8 @@
-//! Proposes a setup and a check from the files of a project.
+//! Guesses from the files of a project how to install its dependencies (the *setup*) and how to run its tests
+//! (the *check*). `redlatch dev` uses these commands if the user gives no `--setup` or `--check`.
+//!
+//! `Folder` has one method for each ecosystem, such as `python` or `cargo`, which returns `None` if it finds no such
+//! project. The *top* is the root folder of the repository.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +11,7 @@ use toml::{Table, Value};
 
 /// Names that projects give to the dependencies of their tests.
 const TEST_NAMES: [&str; 3] = ["test", "tests", "testing"];
-/// Files with the dependencies of tests. The first one that exists counts.
+/// Files with the dependencies of tests. Only the first file that exists is installed.
 const TEST_REQUIREMENTS: [&str; 12] = [
     "requirements-test.txt",
     "requirements_test.txt",
@@ -22,13 +26,15 @@ const TEST_REQUIREMENTS: [&str; 12] = [
     "requirements/dev.txt",
     "requirements/development.txt",
 ];
-/// Python packages of a repository that no installation contains.
+/// Folders and Python modules that an installation of a project does not contain. Such folders are not searched for
+/// projects either.
 const UNINSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile"];
 /// Makes Gradle download all dependencies and its Java toolchain, without compiling.
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
     it.incoming.artifactView { lenient true }.files.files }; tasks.withType(JavaCompile).each { \
     if (it.hasProperty(\"javaCompiler\")) it.javaCompiler.orNull } } } }";
-/// Files that build a project or lock its dependencies, each with a word of the commands that use it.
+/// Files that build a project or lock its dependencies. Each comes with a word that appears in any command that uses
+/// the file.
 const BUILD_FILES: [(&str, &str); 22] = [
     ("CMakeLists.txt", "cmake"),
     ("meson.build", "meson"),
@@ -53,9 +59,9 @@ const BUILD_FILES: [(&str, &str); 22] = [
     ("composer.json", "composer"),
     ("mix.exs", "mix"),
 ];
-/// Installs a package manager. Corepack would refuse a mirror that has no signatures.
+/// Installs a package manager such as pnpm. Corepack is not used, because it refuses a mirror that has no signatures.
 const INSTALL_PROGRAM: &str = "npm install -g --prefix ~/.local";
-/// How deep below the top the projects of a repository are searched.
+/// How many levels of folders are searched for projects.
 const DEPTH_MAX: usize = 2;
 
 /// The files of a commit, and the programs of the user.
@@ -64,6 +70,7 @@ pub(super) struct Files<'a> {
     pub(super) paths: &'a BTreeSet<String>,
     /// Returns the text of a file.
     pub(super) read: &'a dyn Fn(&str) -> String,
+    /// Returns whether the user's `PATH` has a program with this name.
     pub(super) has_program: &'a dyn Fn(&str) -> bool,
 }
 
@@ -72,13 +79,14 @@ pub(super) struct Files<'a> {
 pub(super) struct Commands {
     pub(super) setup: String,
     pub(super) check: String,
-    /// The folders with projects of another kind, which the check does not test.
+    /// The folders with a project that lies inside another project and needs a different check. The check does not test
+    /// them.
     pub(super) left_out: Vec<String>,
     /// The build files and lock files at the top that neither command uses.
     pub(super) passed_over: Vec<&'static str>,
 }
 
-/// What an installation of the project would be called.
+/// The names under which the project would be installed. The sandbox uses them to hide installed copies of the project.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Names {
     /// Top-level packages and modules of Python.
@@ -89,22 +97,25 @@ pub(super) struct Names {
     pub(super) packages: BTreeSet<String>,
 }
 
-/// One folder of the files.
+/// One folder of the repository, which may hold a project.
 struct Folder<'a> {
     files: Files<'a>,
-    /// Empty, or a path with a slash at its end.
+    /// The folder's path with a slash at its end. Empty for the top.
     prefix: &'a str,
 }
 
 impl Files<'_> {
-    /// The commands for the project at the top. Without one, those for the projects in its folders.
+    /// Returns the commands for the project at the top. If the top has no project, joins the commands of the projects
+    /// in its folders.
     pub(super) fn commands(self) -> Commands {
+        // A folder's name becomes part of a shell command, so folders with special characters are skipped.
         let is_plain = |it: char| it.is_alphanumeric() || "/._-".contains(it);
         let folders = self.paths.iter().map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
         let folders = folders.filter(|it| {
             it.matches('/').count() <= DEPTH_MAX && it.chars().all(is_plain) && !it.starts_with(['.', '-'])
         });
         let has_test_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
+        // The outermost projects, each with the prefix of its folder.
         let mut found = Vec::<(&str, Commands)>::new();
         let mut left_out = BTreeSet::new();
         for prefix in BTreeSet::from_iter(folders) {
@@ -126,7 +137,7 @@ impl Files<'_> {
                 Some(folder) => format!("(cd {folder} && {})", command(it)),
                 None => command(it).clone(),
             });
-            // A longer line is no valid command.
+            // A line that is too long for a record cannot be a command, so it is dropped.
             let line = Vec::from_iter(lines).join(" && ");
             if Text::new(&line).is_ok() { line } else { String::new() }
         };
@@ -140,7 +151,8 @@ impl Files<'_> {
         Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
     }
 
-    /// The commands for Python tests in a repository without a build file.
+    /// The commands for Python tests in a repository without a build file. `None` if the repository has a build file or
+    /// a Makefile, or has no such tests.
     pub(super) fn loose_python(self) -> Option<Commands> {
         let has_build_file = BUILD_FILES.iter().any(|(file, _)| self.paths.contains(*file));
         let is_test = |path: &&String| {
@@ -151,12 +163,13 @@ impl Files<'_> {
         if tests.is_empty() || has_build_file || self.paths.contains("Makefile") {
             return None;
         }
-        // unittest needs no download, but silently skips plain functions, and files in folders or with other names.
+        // Prefer unittest, which needs no download. But it silently skips tests that are plain functions, and test
+        // files that are in a folder or are not named `test_*.py`.
         let suits_unittest = |path: &&String| {
             let text = (self.read)(path);
             let has_function = text.lines().any(|it| it.trim_start_matches("async ").starts_with("def test"));
-            let is_found = path.starts_with("test_") && !path.contains(['/', '-']);
-            is_found && text.contains("TestCase") && !has_function && !text.contains("pytest")
+            let is_discovered = path.starts_with("test_") && !path.contains(['/', '-']);
+            is_discovered && text.contains("TestCase") && !has_function && !text.contains("pytest")
         };
         if tests.iter().all(suits_unittest) {
             return commands("", "python3 -m unittest -v");
@@ -166,6 +179,7 @@ impl Files<'_> {
         commands(setup, format!("{search_path}.venv/bin/python -m pytest"))
     }
 
+    /// Collects the project's names from its Python modules, its Go programs, and the manifests at the top.
     pub(super) fn names(self) -> Names {
         let mut names = Names::default();
         let top = Folder { files: self, prefix: "" };
@@ -189,18 +203,18 @@ impl Files<'_> {
         let module = go.lines().find_map(|it| it.strip_prefix("module ")?.trim().rsplit('/').next());
         let all = named.map(|it| it?.as_str()).chain([node["name"].as_str(), module]);
         names.packages.extend(all.flatten().map(str::to_owned));
-        // A name becomes a part of a path.
+        // Each name is later joined to a path, so drop the names that could lead out of a folder.
         names.packages.retain(|it| it.split('/').all(|part| !part.is_empty() && !part.starts_with('.')));
         names
     }
 }
 
-/// The value under a key with dots.
+/// The value under a dotted key, such as `package.name`.
 fn at<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
     key.split('.').try_fold(value, Value::get)
 }
 
-/// The name under which a table has the dependencies of the tests.
+/// The key under which the table lists the dependencies of the tests, such as `test` or `dev`.
 fn test_name(table: Option<&Value>) -> Option<&'static str> {
     TEST_NAMES.into_iter().chain(["dev"]).find(|it| table.is_some_and(|table| table.get(it).is_some()))
 }
@@ -230,10 +244,12 @@ impl Folder<'_> {
         serde_json::from_str(&self.text("package.json")).unwrap_or_default()
     }
 
+    /// The commands for each ecosystem that has a project in this folder.
     fn commands(&self) -> impl Iterator<Item = Commands> + use<> {
         let java = self.maven().or_else(|| self.gradle());
         let mut all = Vec::from_iter([self.python(), self.node(), self.cargo(), self.go(), java].into_iter().flatten());
-        // Beside another project, these files mostly build an extension or a web site.
+        // Try Bundler, CMake and Meson only if no check is found yet. Beside another project, their files mostly build
+        // an extension or a web site.
         if all.iter().all(|it| it.check.is_empty()) {
             all.extend(self.bundler().or_else(|| self.cmake()).or_else(|| self.meson()));
         }
@@ -247,9 +263,10 @@ impl Folder<'_> {
         let is_poetry = at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
         let is_package =
             at(&project, "project").is_some() || self.has("setup.py") || self.text("setup.cfg").contains("[metadata]");
-        let mut listed = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
-        listed.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
-        let names_test_needs = extra.or(group).is_some() || TEST_REQUIREMENTS.iter().any(|it| self.has(it));
+        let mut requirement_files = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
+        requirement_files.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
+        let declares_test_dependencies = extra.or(group).is_some() || TEST_REQUIREMENTS.iter().any(|it| self.has(it));
+        // The command that runs a tool. If the user lacks the tool, the command installs it first.
         let tool = |name: &str| {
             if (self.files.has_program)(name) {
                 name.to_owned()
@@ -272,16 +289,16 @@ impl Folder<'_> {
                 "export POETRY_VIRTUALENVS_IN_PROJECT=true && {} install --no-interaction --all-extras{with}",
                 tool("poetry")
             )
-        } else if let Some(found) = self.tox().or_else(|| self.nox()).filter(|_| !names_test_needs) {
+        } else if let Some(found) = self.tox().or_else(|| self.nox()).filter(|_| !declares_test_dependencies) {
             return Some(found);
-        } else if is_package || (!listed.is_empty() && self.has_python_tests()) {
-            // For an extra that the project lacks, pip only warns.
+        } else if is_package || (!requirement_files.is_empty() && self.has_python_tests()) {
+            // If the extra for tests is unknown, ask for all usual names. pip only warns about a missing extra.
             let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
-            let own = if is_package { format!(" -e '.[{extras}]'") } else { String::new() };
-            let files = String::from_iter(listed.iter().map(|it| format!(" -r {it}")));
+            let install_self = if is_package { format!(" -e '.[{extras}]'") } else { String::new() };
+            let files = String::from_iter(requirement_files.iter().map(|it| format!(" -r {it}")));
             let upgrade = if group.is_some() { " && .venv/bin/pip install -q -U pip" } else { "" };
             format!(
-                "python3 -m venv .venv{upgrade} && .venv/bin/pip install -q pytest{own}{files}{}",
+                "python3 -m venv .venv{upgrade} && .venv/bin/pip install -q pytest{install_self}{files}{}",
                 option("group", group)
             )
         } else {
@@ -296,7 +313,7 @@ impl Folder<'_> {
         }
     }
 
-    /// For a project that names the dependencies of its tests nowhere else.
+    /// The commands for tox. They are used only if the project declares the dependencies of its tests nowhere else.
     fn tox(&self) -> Option<Commands> {
         let run = ".venv/bin/tox -e py --develop";
         let setup = format!("python3 -m venv .venv && .venv/bin/pip install -q tox && {run} --notest");
@@ -304,7 +321,7 @@ impl Folder<'_> {
         if is_used { commands(setup, format!("{run} --skip-pkg-install")) } else { None }
     }
 
-    /// The same for nox.
+    /// The commands for nox, which are used under the same condition as those for tox.
     fn nox(&self) -> Option<Commands> {
         let text = self.text("noxfile.py");
         let session = TEST_NAMES.into_iter().find(|it| text.contains(&format!("def {it}(")))?;
@@ -324,6 +341,7 @@ impl Folder<'_> {
         let package = self.package();
         let script = package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
         let pinned = package["packageManager"].as_str().unwrap_or_default();
+        // The `packageManager` of `package.json` decides. Without it, the lock file shows the package manager.
         let uses = |name, lock| pinned.starts_with(name) || (pinned.is_empty() && self.has(lock));
         let is_bun = uses("bun", "bun.lock") || uses("bun", "bun.lockb");
         if script.is_none() && !is_bun {
@@ -340,11 +358,12 @@ impl Folder<'_> {
         } else {
             return commands("npm install", "npm test");
         };
+        // `pinned` has the form `NAME@VERSION+HASH`.
         let version = pinned
             .split(['@', '+'])
             .nth(1)
             .filter(|version| version.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c)));
-        let get = match version {
+        let install_manager = match version {
             Some(version) if name == "yarn" && !version.starts_with("1.") => {
                 format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version} && ")
             }
@@ -352,9 +371,9 @@ impl Folder<'_> {
             None if (self.files.has_program)(name) => String::new(),
             None => format!("{INSTALL_PROGRAM} {name} && "),
         };
-        // `bun test` is Bun's own runner, and not the script.
+        // `bun test` starts Bun's own test runner. Only `bun run test` starts the project's script.
         let run = if is_bun && script.is_some() { "run test" } else { "test" };
-        commands(format!("{get}{name} {install}"), format!("{name} {run}"))
+        commands(format!("{install_manager}{name} {install}"), format!("{name} {run}"))
     }
 
     fn cargo(&self) -> Option<Commands> {
@@ -365,12 +384,13 @@ impl Folder<'_> {
         if self.has("go.mod") { commands("go mod download", "go test ./...") } else { None }
     }
 
-    /// Maven downloads a part of its test plugin only when tests start. So the setup starts them, and selects no method.
+    /// Maven downloads a part of its test plugin only when tests start. So the setup starts the tests, with a filter
+    /// that matches no test method.
     fn maven(&self) -> Option<Commands> {
         let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
-        let none = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
+        let select_no_test = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
         if self.has("pom.xml") {
-            commands(format!("{program} -B -q test {none}"), format!("{program} -B -o test"))
+            commands(format!("{program} -B -q test {select_no_test}"), format!("{program} -B -o test"))
         } else {
             None
         }

@@ -1,6 +1,8 @@
-//! Changes a development organism that exists, so that it is what the options of `redlatch dev` ask for.
+//! Applies the options of `redlatch dev` to a development organism that already exists: its check, its protected refs
+//! and its sandboxes.
 //!
-//! The folder has the keys of its persons, so each change is an ordinary proposal that they approve.
+//! Each change of the rules is an ordinary proposal. The organism's folder holds the keys of its persons, so this
+//! module approves the proposal in their name.
 
 use std::path::{Path, PathBuf};
 
@@ -25,15 +27,16 @@ use crate::found::configs::runner::Sandbox;
 use crate::found::init::Shape;
 use crate::kinds::{RUNNER, configurations, nodes};
 
-/// Refuses the options that only a new organism can take, unless the organism is as they say.
+/// Refuses `--nodes`, `--name` and `--repository` if they differ from the existing organism. Only a new organism can
+/// take these options.
 pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Result<(), Failure> {
     let genesis = operator.client("operator")?.genesis;
     let is_given = |id| operator.command_line.has(id);
-    let mut places = genesis.subjects.iter().flat_map(|it| &it.scopes);
+    let mut realms = genesis.subjects.iter().flat_map(|it| &it.scopes);
     let differences = [
         ("--nodes", is_given("nodes") && nodes(folder)?.len() != usize::from(shape.nodes)),
         ("--name", is_given("name") && genesis.organism_name != shape.name),
-        ("--repository", is_given("repository") && places.all(|it| *it != shape.repository)),
+        ("--repository", is_given("repository") && realms.all(|it| *it != shape.repository)),
     ];
     match differences.into_iter().find(|(_, differs)| *differs) {
         Some((option, _)) => Err(Failure::new(
@@ -45,7 +48,8 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
     }
 }
 
-/// Has the persons in the folder approve an intent, and waits until it is in force.
+/// Approves an intent in the name of the persons in the folder, and waits until the change is in force. If the folder
+/// has no active person, only tells the user that a person must approve, and does not wait.
 pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let persons = approvers::active_in_folder(folder, client, &rules);
@@ -63,13 +67,14 @@ pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest)
 
 /// Proposes a change, and has it decided.
 pub(super) async fn apply(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
-    // Its progress names options of `redlatch propose`.
+    // Print no progress, because those messages mention options of `redlatch propose`.
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
     let proposed = client.propose(change, Terms::default()).await?;
     decide(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
-/// The check that `redlatch dev` has defined, unless persons have removed it.
+/// Returns the operator's client, the rules in force, and the check that `redlatch dev` has defined. The check is
+/// `None` if the organism does not have it, for example because persons have removed it.
 pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Option<CheckV1>), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
@@ -82,12 +87,12 @@ pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Opt
     Ok((client, rules, check))
 }
 
-/// The repository of the founding.
+/// The name of the repository for which the organism was created. Empty if the genesis has no check.
 pub(super) fn repository(client: &Client) -> &str {
     client.genesis.constitution.checks.first().map_or("", |it| it.repository.as_str())
 }
 
-/// Brings check and protection into the state that the options ask for.
+/// Changes the check and the protected refs, if they differ from what the options ask for.
 pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Common) -> Result<(), Failure> {
     let (client, rules, old) = own_check(operator).await?;
     let mut changes = Vec::new();
@@ -96,6 +101,7 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
             Failure::new(ExitCode::Usage, format!("persons have removed the check {CHECK}"))
                 .hint("redlatch propose check defines it again")
         })?;
+        // `no_test_paths` keeps a check without test paths from getting the default paths.
         let check = project.changed(Check { no_test_paths: true, ..Check::of(&old) });
         if check.clone().with_defaults(rules.feature_level).record().ok() != Some(old) {
             changes.push(("the check", Change::Check(check)));
@@ -128,8 +134,11 @@ pub(crate) fn read_service(file: &Path) -> Result<(Table, Table), Failure> {
     Ok((settings, sandbox.unwrap_or_default()))
 }
 
-/// Gives each service the network that the options ask for, and with `--repo` the toolchains of this terminal. Limits, and
-/// toolchains and variables that the user has added, stay. Returns the files that have changed.
+/// Updates the sandbox of each runner, worker and reviewer. Returns the configuration files that have changed.
+///
+/// Each sandbox gets the network access that the options ask for. With `--repo`, or if an option changes the check or
+/// its network, the sandbox also gets the toolchains of the user's terminal. Its limits stay, and so do the toolchains
+/// and variables that the user has added.
 pub(super) fn change_sandboxes(
     folder: &Path,
     project: &Project,
@@ -146,28 +155,31 @@ pub(super) fn change_sandboxes(
         sandbox.network = project.network().unwrap_or(sandbox.network);
         if let (Some(survey), Some(check)) = (&survey, check) {
             let host = survey.host(&absolute);
-            let new = host.sandbox(&check.command, &check.setup, sandbox.network || !check.hosts.is_empty());
-            let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !new.toolchains.contains(it);
+            let may_download = sandbox.network || !check.hosts.is_empty();
+            let surveyed = host.sandbox(&check.command, &check.setup, may_download);
+            // In both lists, the surveyed entries go first, and the remaining old entries follow.
+            let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !surveyed.toolchains.contains(it);
             sandbox.toolchains.retain(is_kept);
-            sandbox.toolchains.splice(..0, new.toolchains);
-            sandbox.hidden.retain(|it| !new.hidden.contains(it));
-            sandbox.hidden.splice(..0, new.hidden);
+            sandbox.toolchains.splice(..0, surveyed.toolchains);
+            sandbox.hidden.retain(|it| !surveyed.hidden.contains(it));
+            sandbox.hidden.splice(..0, surveyed.hidden);
             sandbox.environment.retain(|name, _| !PROJECT_VARIABLES.contains(&name.as_str()));
-            sandbox.environment.extend(new.environment);
-            sandbox.cache |= new.cache;
+            sandbox.environment.extend(surveyed.environment);
+            sandbox.cache |= surveyed.cache;
         }
         let has_setup = check.is_some_and(|it| !it.setup.is_empty());
-        // Earlier versions have not written this key.
+        // A file from an earlier release lacks this key. Its setup gets the network, as in a new organism.
         let lacks_key = !old.contains_key("setup_network");
         sandbox.setup_network |= lacks_key;
         if sandbox.network || has_setup {
             end_offline_use(&mut sandbox);
         }
+        // Begin with the old section, to keep the keys that `Sandbox` does not have, such as the limits.
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
-        let is_asked = survey.is_some() || project.network().is_some() || (has_setup && lacks_key);
+        let is_update_wanted = survey.is_some() || project.network().is_some() || (has_setup && lacks_key);
         let environment_differs = old.get("environment").is_some_and(|it| Some(it) != new.get("environment"));
-        if (is_asked && new != old) || environment_differs {
+        if (is_update_wanted && new != old) || environment_differs {
             settings.insert("sandbox".to_owned(), new.into());
             file::replace_file(&file, config::print(&settings)?.as_bytes(), Access::Private)?;
             changed.push(file);

@@ -1,4 +1,5 @@
-//! Lets every account that may write on the forge of `redlatch dev --relay` ask with the comment `/land`.
+//! For `redlatch dev --relay`: lets every account with write access to the repository on the forge ask for a landing,
+//! with the comment `/land`. All these accounts act as one subject, the *guest*.
 
 use std::path::Path;
 
@@ -13,14 +14,15 @@ use super::process::run_tool;
 /// The subject in whose name these accounts ask.
 const GUEST: &str = "guest";
 
-/// Does nothing without a relay, during a stop, or once the subject exists.
+/// Admits the guest, and maps all accounts of the forge to it. Does nothing without a relay, during a stop, below the
+/// feature level of the queue, or if the guest or any forge rules already exist.
 pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
     let repository = grow::repository(&client);
-    let is_undecided =
+    let is_unconfigured =
         rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
-    if is_undecided
+    if is_unconfigured
         && rules.relayed.contains(repository)
         && rules.grounds.is_empty()
         && rules.feature_level >= QUEUE_LEVEL

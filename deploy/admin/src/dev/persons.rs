@@ -1,4 +1,8 @@
-//! Adds the passkeys of `--person-key` to an organism that exists. Its persons approve each change, like any other.
+//! Adds the passkeys of `redlatch dev --person-key` to an existing organism. Its persons must approve each addition,
+//! like any other change.
+//!
+//! The *stand-ins* are the persons `approver` and `deputy`, whose authenticators are files in the organism's folder.
+//! If they are enough to decide, this module approves in their name. Otherwise persons approve in their consoles.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -19,8 +23,8 @@ use crate::found::enrolment::PartyRole;
 /// How long persons may take to approve one change in their console.
 const WAIT_SECONDS: u64 = 3_600;
 
-/// Adds the passkeys and empties the list, if the stand-ins can approve now. Otherwise the list must wait until `dev` is
-/// ready, because persons then open their console or end a stop.
+/// If the stand-ins can approve now, adds the passkeys and empties `keys`. Otherwise leaves `keys` for the caller to
+/// add once `dev` is ready, because only then can persons open their console or end a stop.
 ///
 /// # Errors
 /// [`Failure`] as from [`add`].
@@ -39,12 +43,12 @@ pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<HumanKeyV1>, oper
 /// Adds each passkey that the organism lacks, and its person if that person is new. A revoked passkey stays revoked.
 ///
 /// # Errors
-/// [`Failure`] if the journal or a person refuses a change. A repeat continues.
+/// [`Failure`] if the journal or a person refuses a change. A repeated call adds what is still missing.
 pub(super) async fn add(folder: &Path, keys: &[HumanKeyV1], operator: &Common) -> Result<(), Failure> {
     for name in BTreeSet::from_iter(keys.iter().map(|it| it.subject_id.as_str())) {
-        let own = Vec::from_iter(keys.iter().filter(|it| it.subject_id.as_str() == name).cloned());
-        admit_person(folder, &quiet_client(operator).await?, name, &own).await?;
-        for key in own {
+        let person_keys = Vec::from_iter(keys.iter().filter(|it| it.subject_id.as_str() == name).cloned());
+        admit_person(folder, &quiet_client(operator).await?, name, &person_keys).await?;
+        for key in person_keys {
             enrol_key(folder, operator, key).await?;
         }
     }
@@ -59,13 +63,14 @@ async fn quiet_client(operator: &Common) -> Result<Client, Failure> {
 /// Admits a new person with these passkeys, or writes the files that an interrupted start has left out.
 async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanKeyV1]) -> Result<(), Failure> {
     let rules = client.in_force().await?;
-    let own = folder.join("clients").join(name);
-    let is_unfinished = own.join("keys").exists() && !own.join("client.toml").exists();
+    let person_folder = folder.join("clients").join(name);
+    let is_unfinished = person_folder.join("keys").exists() && !person_folder.join("client.toml").exists();
     match rules.subjects.iter().find(|it| it.subject_id.as_str() == name) {
         Some(subject) if subject.actor_kind != ActorKind::Human => {
             return Err(Failure::usage(format!("--person-key: {name} is the name of an agent or a service"))
                 .hint("create the passkey again with another --person"));
         }
+        // The person exists and has all files, so nothing is left to do.
         Some(_) if !is_unfinished => return Ok(()),
         _ => {}
     }
@@ -90,12 +95,14 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanK
     Ok(())
 }
 
+/// Adds a passkey to an existing person, and waits for the decision. Does nothing if the organism has or had this
+/// passkey.
 async fn enrol_key(folder: &Path, operator: &Common, key: HumanKeyV1) -> Result<(), Failure> {
     let client = quiet_client(operator).await?;
     let shown = format!("the passkey {} of {}", key.fingerprint(), key.subject_id);
     let rules = client.in_force().await?;
-    if let Some(known) = rules.human_keys.iter().find(|it| it.id() == key.id()) {
-        if known.revoked_at_optional.is_some() {
+    if let Some(enrolled) = rules.human_keys.iter().find(|it| it.id() == key.id()) {
+        if enrolled.revoked_at_optional.is_some() {
             output::note(&format!("warning: {shown} is revoked, and stays so"));
         }
         return Ok(());

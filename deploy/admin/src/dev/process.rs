@@ -34,7 +34,8 @@ pub struct Process {
     pub file: PathBuf,
     /// Listen addresses in its configuration.
     pub(super) listen: BTreeMap<String, SocketAddr>,
-    /// Whether this is a node that must wait until the roster names it.
+    /// Whether this is a node that joins after the founding, without an admission. It cannot become ready before the
+    /// roster lists it.
     pub(super) awaits_roster: bool,
     /// Whether persons have admitted this party after the founding.
     pub(super) is_admitted: bool,
@@ -44,13 +45,15 @@ pub struct Process {
 
 impl Process {
     pub(super) fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
-        let own = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
+        // A relay or an effector has its addresses in the `gate.toml` beside its own file.
+        let config_file = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
             file.with_file_name("gate.toml")
         } else {
             file.to_owned()
         };
-        let config: serde_json::Value = config::load(&Sources::none().file(own))?;
+        let config: serde_json::Value = config::load(&Sources::none().file(config_file))?;
         let binary = binary(kind.binary)?;
+        // Only the configuration of an admitted party names a roster file.
         let is_admitted = config["tls"]["roster"].as_str().is_some_and(|it| !it.is_empty());
         Ok(Process {
             name: name.to_owned(),
@@ -172,16 +175,19 @@ fn configure(command: &mut Command, file: &Path, folder: &Path) -> Result<(), Fa
     Ok(())
 }
 
-/// Reads the `[listen]` section of a configuration file. The process itself checks the rest.
+/// Returns the addresses in the `[listen]` section of a configuration, and the top-level `diagnostics` address that a
+/// gate has instead. Skips invalid entries, because the process itself validates its configuration.
 fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
     let section = config["listen"].as_object().into_iter().flatten();
     let address = |(key, value): (&String, &serde_json::Value)| Some((key.clone(), value.as_str()?.parse().ok()?));
-    let of_gate = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
-    section.chain(of_gate).filter_map(address).collect()
+    let gate_diagnostics = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
+    section.chain(gate_diagnostics).filter_map(address).collect()
 }
 
-/// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.
+/// Runs `redlatch --dir FOLDER` with these arguments, and returns its standard output. If the command fails, the
+/// failure contains its standard error.
 pub(super) async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
+    // The effector's executable is `redlatch` itself.
     let mut tool = Command::new(binary(EFFECTOR.binary)?);
     tool.env_remove(config::ENV_FILE).arg("--dir").arg(folder).args(arguments).kill_on_drop(true);
     let errors = match tool.output().await {

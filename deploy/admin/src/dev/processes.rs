@@ -33,8 +33,8 @@ impl Processes {
         Ok(())
     }
 
-    /// Starts the service of each git gate that has its repository in the organism's folder. Waits at most `within` for
-    /// each service to carry the landing queue. Until it does, agents land by themselves.
+    /// Starts the service of each git gate that has its repository in the organism's folder. Waits at most `within`
+    /// until each service has begun to process the landing queue. Until then, agents land without the queue.
     pub async fn start_gates(&mut self, operator: &Common, within: Duration) -> Result<(), Failure> {
         for (name, file) in configurations(&self.folder, &GATE)? {
             if repository(&file, &self.folder).is_none() {
@@ -96,7 +96,8 @@ impl Processes {
         process.until_ready(within).await
     }
 
-    /// Starts the runners, workers and reviewers with these configuration files. Stops the running ones first.
+    /// Starts the runners, workers and reviewers with these configuration files. If such a service already runs, stops
+    /// it first.
     pub(super) async fn restart_runners(&mut self, files: &[PathBuf], within: Duration) -> Result<(), Failure> {
         for (name, file) in configurations(&self.folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
             stop(&mut Vec::from_iter(self.started.extract_if(.., |it| it.file == file))).await;

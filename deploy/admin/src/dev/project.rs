@@ -1,4 +1,8 @@
-//! Makes a development organism for the user's own repository: a gated copy or a relay, a named check, and a runner.
+//! Creates a development organism for the user's own repository, as `redlatch dev --repo` asks. On a later start,
+//! compares the options with the existing organism.
+//!
+//! The organism gets one check, and runners for it. Commits land in the *gated copy*, a bare clone with the hooks of
+//! the git gate. With `--relay` there is no copy, and commits land in the repository on its forge.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -102,6 +106,7 @@ impl Project {
             self.refuse_without_runner(!shape.crew.is_empty())?;
             return init::make(folder, shape).map(drop);
         };
+        // Fail early if the runner's executable is missing.
         binary("redlatch-runner")?;
         let mut shape = shape.clone();
         shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
@@ -118,8 +123,9 @@ impl Project {
             runners: self.runner_names().collect(),
             ..Check::default()
         };
-        let typed = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
-        if typed.command.is_empty() {
+        // The proposed check with the user's options, but still without default paths.
+        let requested = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
+        if requested.command.is_empty() {
             return Err(usage(format!("cannot tell how the tests of the repository {repo:?} run"))
                 .hint("name the command that runs them, such as --check \"sh test.sh\""));
         }
@@ -135,7 +141,7 @@ impl Project {
                 survey.commands.passed_over.join(", ")
             ));
         }
-        let check = typed.clone().with_defaults(SCOPE_LEVEL);
+        let check = requested.clone().with_defaults(SCOPE_LEVEL);
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
@@ -149,19 +155,21 @@ impl Project {
             copy(repo, &gated, folder).inspect_err(|_| {
                 let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
             })?;
-            for warning in typed.warnings(&Git::of_directory(&gated)) {
+            for warning in requested.warnings(&Git::of_directory(&gated)) {
                 output::note(&format!("warning: {warning}"));
             }
         }
         Ok(file::create_file(&folder.join(REPO_FILE), identity(repo).as_bytes(), Access::Public)?)
     }
 
-    /// The check with the changes that the options ask for. If a command changes, default paths are left to be computed again.
+    /// Returns the check `old` with the changes that the options ask for. If a command changes, the default paths that
+    /// were derived from it are cleared, so that `with_defaults` computes them again.
     pub(super) fn changed(&self, old: Check) -> Check {
         let mut options = old.options();
         if self.report || self.no_report {
             options.protection = if self.report { TestProtection::Report } else { TestProtection::Scripts };
         }
+        // The options are stored as entries of `paths`. Take them out while the paths are compared and replaced.
         let old = old.with_options(CheckOptions::NONE);
         let has_usual_paths = old.paths == old.usual_paths();
         let mut check = Check { lfs: old.lfs || self.lfs, ..old.clone() };
@@ -173,9 +181,9 @@ impl Project {
         if check.setup.is_empty() {
             check.setup_hosts.clear();
         }
-        for (hosts, typed) in [(&mut check.hosts, &self.hosts), (&mut check.setup_hosts, &self.setup_hosts)] {
-            if !typed.is_empty() {
-                *hosts = typed.iter().filter(|it| !it.is_empty()).cloned().collect();
+        for (hosts, given) in [(&mut check.hosts, &self.hosts), (&mut check.setup_hosts, &self.setup_hosts)] {
+            if !given.is_empty() {
+                *hosts = given.iter().filter(|it| !it.is_empty()).cloned().collect();
             }
         }
         let commands_differ = check.command != old.command || check.setup != old.setup;
@@ -185,13 +193,13 @@ impl Project {
         check.with_options(options)
     }
 
-    /// Whether an option is about the check's definition.
+    /// Whether the user has given any option that defines the check.
     pub(super) fn defines_check(&self) -> bool {
         let has_list = [&self.paths, &self.hosts, &self.setup_hosts].iter().any(|it| !it.is_empty());
         self.check.is_some() || self.setup.is_some() || has_list || self.lfs || self.report || self.no_report
     }
 
-    /// Whether the check is to have the network. `None` if no option says so.
+    /// Whether the check may use the network. `None` if neither `--network` nor `--no-network` is given.
     pub(super) fn network(&self) -> Option<bool> {
         (self.network || self.no_network).then_some(self.network)
     }
@@ -204,7 +212,7 @@ impl Project {
         })
     }
 
-    /// Refuses the options that need the runner of `--repo`.
+    /// For an organism without a runner: refuses the options that need a runner. Only `--repo` creates one.
     fn refuse_without_runner(&self, has_crew: bool) -> Result<(), Failure> {
         let is_needed = has_crew
             || self.defines_check()
@@ -239,8 +247,10 @@ impl Project {
             authority: absolute(&self.authority)?,
             ..GitHost::default()
         };
-        if let Some(option) =
-            self.connect.iter().find(|it| ["--token-file", "--authority"].iter().any(|own| it.starts_with(own)))
+        if let Some(option) = self
+            .connect
+            .iter()
+            .find(|it| ["--token-file", "--authority"].iter().any(|option_name| it.starts_with(option_name)))
         {
             return Err(usage(format!("the verifiers need {option} too")).hint("put it before the --"));
         }
@@ -251,7 +261,8 @@ impl Project {
         Ok((url.to_owned(), host))
     }
 
-    /// Runs `redlatch gate connect` on this terminal, unless the gate has its forge already.
+    /// With `--relay`, runs `redlatch gate connect` on this terminal, unless the git gate is already connected to its
+    /// forge.
     pub(super) async fn connect(&self, folder: &Path) -> Result<(), Failure> {
         let Some(url) = self.repo.as_ref().filter(|_| self.relay) else {
             return Ok(());
@@ -283,7 +294,7 @@ impl Project {
         }
     }
 
-    /// Refuses the options that cannot change an organism: another repository, forge or number of runners.
+    /// Refuses the options that contradict the existing organism: another repository, forge or number of runners.
     pub(super) fn check_existing(&self, folder: &Path, has_crew: bool) -> Result<(), Failure> {
         if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
             let (url, host) = self.forge(url)?;
@@ -296,6 +307,7 @@ impl Project {
         }
         let is_missing = |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
         let shown = folder.display();
+        // Look at the first runner that is missing. If that is `runner`, the organism was created without `--repo`.
         match (&self.repo, self.runner_names().find(is_missing).as_deref()) {
             (Some(_), Some("runner")) => {
                 return Err(usage(format!("{shown} is not empty, and --repo needs a new organism"))
@@ -309,8 +321,8 @@ impl Project {
             }
             (_, None) => {}
         }
-        let next = self.runners.and_then(|it| names("runner").nth(it));
-        if let Some(name) = next.filter(|it| !is_missing(it)) {
+        let surplus_runner = self.runners.and_then(|it| names("runner").nth(it));
+        if let Some(name) = surplus_runner.filter(|it| !is_missing(it)) {
             return Err(usage(format!("the organism in {shown} also has {name}")).hint("start it without --runners"));
         }
         match self.repo.as_deref().filter(|it| !self.relay && !is_made_for(folder, it)) {

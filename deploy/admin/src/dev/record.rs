@@ -1,4 +1,7 @@
-//! Records the organism in the user's clone, so that commands there need no `--dir`, and the clone in the organism.
+//! Links a development organism and the user's clone, in both directions.
+//!
+//! The clone's git configuration records the organism's folder, so that commands in the clone need no `--dir`. The
+//! organism's file `made-for` records the clone, so that `redlatch dev` can refuse another `--repo`.
 
 use std::path::Path;
 
@@ -15,10 +18,10 @@ fn clone_of(repo: &str) -> Option<CloneRecord> {
     CloneRecord::around(Path::new(&top))
 }
 
-/// Records the organism in the clone that `--repo` names. Returns what the user should know about that. A clone that
-/// cannot be written is no reason to stop the organism.
+/// Records the organism in the clone that `--repo` names. Returns a note for the user, or `None` if nothing needed
+/// to be recorded. If the clone cannot be written, the note is a warning, because the organism can run anyway.
 pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
-    let clone = clone_of(repo).filter(|it| it.folder().is_none() || !records(it, organism))?;
+    let clone = clone_of(repo).filter(|it| it.folder().is_none() || !finds_organism(it, organism))?;
     let earlier = clone.folder();
     if let Err(failure) = clone.write(organism) {
         let cause = escape::line(&failure.text);
@@ -33,7 +36,8 @@ pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
     }
 }
 
-/// Lets other clones find the organism, whose repository has this name. Returns a warning if that fails.
+/// Adds the organism to this account's list of known organisms, so that other clones find it too. `repository` is the
+/// repository's name in the organism. Returns a warning if the list cannot be written.
 pub(super) fn publish(organism: &Path, repository: &str) -> Option<String> {
     let copy = organism.join(format!("repositories/{repository}.git"));
     let failure = KnownOrganisms::of_account()?.add(organism, &made_for(organism)?, &copy).err()?;
@@ -42,24 +46,26 @@ pub(super) fn publish(organism: &Path, repository: &str) -> Option<String> {
 
 /// Whether the clone of `--repo`, or else the current clone, finds this organism.
 pub(super) fn is_recorded(repo: Option<&str>, organism: &Path) -> bool {
-    clone_of(repo.unwrap_or(".")).is_some_and(|it| records(&it, organism))
+    clone_of(repo.unwrap_or(".")).is_some_and(|it| finds_organism(&it, organism))
 }
 
-fn records(clone: &CloneRecord, organism: &Path) -> bool {
+fn finds_organism(clone: &CloneRecord, organism: &Path) -> bool {
     matches!((clone.organism(), organism.canonicalize()), (Some(Ok(recorded)), Ok(folder)) if recorded == folder)
 }
 
-/// The repository that an organism is made for. Earlier versions have not stored it.
+/// The path or URL of the repository that an organism was made for. `None` if the organism was made without `--repo`,
+/// or by an earlier release, which did not write the file.
 pub(super) fn made_for(organism: &Path) -> Option<String> {
     std::fs::read_to_string(organism.join(REPO_FILE)).ok()
 }
 
 /// Whether the organism is made for this clone or URL.
 pub(super) fn is_made_for(organism: &Path, repo: &str) -> bool {
-    if let Some(first) = made_for(organism) {
-        return identity(repo) == first || is_recorded(Some(repo), organism);
+    if let Some(recorded_repo) = made_for(organism) {
+        return identity(repo) == recorded_repo || is_recorded(Some(repo), organism);
     }
-    // Without that file, the gated copy must have the first commit of the clone.
+    // Without the file `made-for`, the organism's copy of the repository must contain the clone's first commit. If that
+    // commit cannot be read, as for a URL, assume a match.
     let Ok(root) = Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"]) else {
         return true;
     };
@@ -67,7 +73,8 @@ pub(super) fn is_made_for(organism: &Path, repo: &str) -> bool {
     copies.any(|it| Git::in_folder(&it.path()).run(&["cat-file", "-e", &root]).is_ok())
 }
 
-/// One name for all folders and worktrees of a clone, or the URL.
+/// A text that identifies a repository. For a clone, it is the same path from all its folders and worktrees. For a URL,
+/// it is the URL.
 pub(super) fn identity(repo: &str) -> String {
     let folder = Git::in_folder(Path::new(repo)).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
     let folder = folder.as_deref().unwrap_or(repo);

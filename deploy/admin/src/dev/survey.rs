@@ -1,4 +1,5 @@
-//! Reads what `redlatch dev` must know about the user's project.
+//! Reads the files on the default branch of the user's project. From this *survey*, `redlatch dev` and the setup of a
+//! server derive the commands of the check, and the sandbox in which the check runs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,11 +13,11 @@ use super::ecosystem::{Commands, Files, Names};
 use super::toolchains::Host;
 use crate::found::configs::runner::Sandbox;
 
-/// The default branch of a project. A repository that cannot be read gives an empty survey.
+/// What was found on the default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(super) commands: Commands,
-    /// Commands for a project without a file that describes it. They may be wrong, so they need a trial.
+    /// Commands for a project without a build file. They may be wrong, so they need a trial.
     guess: Option<Commands>,
     names: Names,
     /// The work trees of the user's clone.
@@ -24,7 +25,7 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// Takes a path or a URL.
+    /// Surveys the repository at a path or URL. A URL is cloned into a temporary folder.
     pub(crate) fn of(repo: &str) -> Survey {
         if Path::new(repo).is_dir() {
             let git = Git::in_folder(Path::new(repo));
@@ -44,7 +45,8 @@ impl Survey {
             Git::in_folder(Path::new(".")).for_remote().run(&clone).ok()?;
             Some(Survey::of_clone(&Git::of_directory(folder.path())))
         });
-        // The user may stand in a clone of that URL, perhaps by another protocol.
+        // The current folder may be a clone of that URL. Its remote may use another protocol, so compare only the last
+        // part of the URLs.
         let here = Git::in_folder(Path::new("."));
         let name = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").rsplit('/').next().map(str::to_owned);
         let urls = here.line(&["config", "--get-regexp", r"^remote\..*\.url$"]).unwrap_or_default();
@@ -55,6 +57,8 @@ impl Survey {
     fn of_clone(git: &Git) -> Survey {
         let tracked = git.line(&["symbolic-ref", "refs/remotes/origin/HEAD"]).unwrap_or_default();
         let usual = USUAL_DEFAULTS.map(|it| format!("refs/heads/{it}"));
+        // The candidates for the default branch, best first: the local branch that `origin/HEAD` names, its remote
+        // branch, the usual names, and HEAD. The first candidate that exists is read.
         let branches =
             [&[tracked.replacen("remotes/origin", "heads", 1), tracked][..], &usual, &["HEAD".to_owned()]].concat();
         let listed = branches.iter().find_map(|it| {
@@ -63,7 +67,7 @@ impl Survey {
         let (branch, listed) = listed.unwrap_or_default();
         let listed = String::from_utf8_lossy(&listed);
         let read = |path: &str| {
-            // A partial clone has the content of its own branch only.
+            // Fall back to HEAD, because a partial clone has file contents only for the branch that is checked out.
             let content =
                 [branch, "HEAD"].iter().find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
             String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
@@ -77,7 +81,7 @@ impl Survey {
         Survey { commands: files.commands(), guess: files.loose_python(), names: files.names(), trees: Vec::new() }
     }
 
-    /// Takes the guessed commands if the project's files name no check.
+    /// Uses the guessed commands if the project's build files have yielded no check.
     pub(super) fn accept_guess(&mut self) {
         if let Some(guess) = self.guess.take().filter(|_| self.commands.check.is_empty()) {
             self.commands = guess;
@@ -97,7 +101,8 @@ impl Survey {
             _ => None,
         };
         let host = Host { variables: &variables, trees: &[], names: &self.names, organism: Path::new("/etc/redlatch") };
-        let Sandbox { cache, environment, .. } = host.sandbox(&check.command, &check.setup, false);
+        let may_download = false;
+        let Sandbox { cache, environment, .. } = host.sandbox(&check.command, &check.setup, may_download);
         let setup_network = !check.setup.is_empty() && check.setup_hosts.is_empty();
         Sandbox { setup_network, cache, environment, ..Sandbox::default() }
     }
@@ -106,7 +111,7 @@ impl Survey {
         Host { variables: &environment::text, trees: &self.trees, names: &self.names, organism }
     }
 
-    /// The sandbox for a check of this project. Names the installed copies that it hides.
+    /// The sandbox for a check of this project. Tells the user which installed copies of the project it hides.
     pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool) -> Sandbox {
         let may_download = network || !check.hosts.is_empty();
         let sandbox = Sandbox { network, ..self.host(organism).sandbox(&check.command, &check.setup, may_download) };
@@ -120,6 +125,7 @@ impl Survey {
     }
 }
 
+/// The canonical paths of all work trees of a clone.
 fn work_trees(git: &Git) -> Vec<PathBuf> {
     let listed = git.line(&["worktree", "list", "--porcelain"]).unwrap_or_default();
     let top = git.line(&["rev-parse", "--show-toplevel"]).ok();

@@ -1,4 +1,8 @@
-//! Describes a sandbox that has the programs of the user's terminal, but neither the project nor an installed copy of it.
+//! Computes the sandbox settings with which a check can run the same programs as the user's terminal.
+//!
+//! A *toolchain* is a folder or file of this machine that the sandbox *shows*, which means that the check can read it.
+//! The sandbox *hides* the user's clone and every installed copy of the project, so that the check tests the commit
+//! and no other version. In the settings, `$CHECKOUT` stands for the folder in which the runner checks out the commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -37,13 +41,13 @@ const NETWORK_VARIABLES: [&str; 15] = [
     "COREPACK_NPM_REGISTRY",
     "GOPROXY",
 ];
-/// The variables that depend on the project and its check.
+/// The variables of a sandbox whose values depend on the project and its check.
 pub(super) const PROJECT_VARIABLES: [&str; 4] = ["CARGO_HOME", "CARGO_NET_OFFLINE", "CARGO_TARGET_DIR", "PYTHONPATH"];
 
-/// The user's machine, as a check needs it.
+/// What must be known about the user's machine to compute a sandbox.
 pub(super) struct Host<'a> {
     pub(super) variables: Variables<'a>,
-    /// The work trees of the user's clone, without links.
+    /// The work trees of the user's clone, with symbolic links resolved.
     pub(super) trees: &'a [PathBuf],
     pub(super) names: &'a Names,
     pub(super) organism: &'a Path,
@@ -54,7 +58,8 @@ impl Host<'_> {
         (self.variables)("HOME").unwrap_or_default().into()
     }
 
-    /// The path in the checkout that stands for a path of the project. A virtual environment there is a toolchain.
+    /// Translates a path in the user's clone to the same path below `$CHECKOUT`. `None` for a path outside the clone.
+    /// Also `None` inside a Python virtual environment, which counts as a toolchain and not as part of the project.
     fn in_project(&self, path: &Path) -> Option<PathBuf> {
         let real = path.canonicalize().unwrap_or(path.to_owned());
         let inner =
@@ -63,7 +68,8 @@ impl Host<'_> {
         (!above.any(|it| it.join("pyvenv.cfg").exists())).then(|| Path::new("$CHECKOUT").join(inner))
     }
 
-    /// Whether a sandbox may show this folder.
+    /// Whether a sandbox may show this folder. It must contain neither the organism nor the home folder, and must not
+    /// be part of the project.
     pub(super) fn may_show(&self, folder: &Path) -> bool {
         !self.organism.starts_with(folder) && !self.home().starts_with(folder) && self.in_project(folder).is_none()
     }
@@ -73,7 +79,7 @@ impl Host<'_> {
         std::env::split_paths(&listed).filter(|it| it.is_absolute() && it.is_dir()).collect()
     }
 
-    /// The sandbox for a check with this command and setup.
+    /// The sandbox for a check with this command and setup. `network` says whether the command itself may download.
     pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
         let home = self.home();
         let listed = self.path_folders();
@@ -84,18 +90,19 @@ impl Host<'_> {
             environment.insert(name.to_owned(), value.as_ref().display().to_string())
         };
 
-        let outside = Vec::from_iter(listed.into_iter().filter(|it| self.in_project(it).is_none()));
-        let mut found = Vec::from_iter(outside.iter().flat_map(|it| installation(it, &home)));
-        let linked = Vec::from_iter(outside.iter().flat_map(|it| link_targets(it, &home)));
+        let outside_project = Vec::from_iter(listed.into_iter().filter(|it| self.in_project(it).is_none()));
+        let mut installations = Vec::from_iter(outside_project.iter().flat_map(|it| installation(it, &home)));
+        let linked = Vec::from_iter(outside_project.iter().flat_map(|it| link_targets(it, &home)));
         for (name, value, needed) in self.passed_variables() {
             set(name, &value);
-            found.extend(needed);
+            installations.extend(needed);
         }
         let cargo = (self.variables)("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
         let is_offline = !network && setup.is_empty();
+        // Nothing can download crates, so cargo must use those that the user has downloaded.
         if is_offline && cargo.is_dir() {
             set("CARGO_HOME", &cargo);
-            found.extend(["registry", "git"].map(|it| cargo.join(it)));
+            installations.extend(["registry", "git"].map(|it| cargo.join(it)));
         }
         let [is_cargo, is_go] = ["cargo", "go"].map(|name| command.split_whitespace().any(|it| it == name));
         if is_go {
@@ -105,20 +112,23 @@ impl Host<'_> {
             set("CARGO_TARGET_DIR", &"$HOME/target");
             set("CARGO_NET_OFFLINE", &is_offline.to_string());
         }
-        let mut hidden = self.installed_copies(&found, &linked);
-        // Without a setup, nothing installs the commit's packages.
+        let mut hidden = self.installed_copies(&installations, &linked);
+        // Without a setup, nothing installs the commit's packages, so Python must import them from the checkout.
         if setup.is_empty() && !self.names.modules.is_empty() {
             set("PYTHONPATH", &if self.names.has_src { "$CHECKOUT/src" } else { "$CHECKOUT" });
         }
         hidden.extend_from_slice(self.trees);
-        found.extend(linked);
-        // A folder that contains the project is covered there, so a toolchain in the project needs its own entry.
-        let (inner, outer) = found.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
+        installations.extend(linked);
+        // The project stays hidden even if a shown folder contains it. So a toolchain inside the project needs an entry
+        // of its own, and must not be merged into such a folder.
+        let (inner, outer) =
+            installations.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
         let toolchains = [outer, inner].map(|folders| outermost(folders, |it| self.may_show(it))).concat();
         Sandbox { toolchains, hidden, network, setup_network: true, cache: is_cargo || is_go || network, environment }
     }
 
-    /// The variables of the user that a check gets, each with its value and the path that it needs.
+    /// The user's variables that are passed on to a check. Each tuple has the name, the value, and any path that the
+    /// sandbox must show for that value to work.
     fn passed_variables(&self) -> Vec<(&'static str, PathBuf, Option<PathBuf>)> {
         let home = self.home();
         let value = |name| (self.variables)(name).map(PathBuf::from);
@@ -126,41 +136,43 @@ impl Host<'_> {
             let folder = value(name).or(default.map(|it| home.join(it))).filter(|it| it.is_dir())?;
             Some((name, folder.clone(), Some(folder)))
         });
-        // A value with a login stays outside, because candidates read the variables.
-        let of_network = NETWORK_VARIABLES.into_iter().filter_map(|name| {
+        // A value with a login is not passed on, because the code under test can read the variables.
+        let network_variables = NETWORK_VARIABLES.into_iter().filter_map(|name| {
             let value = value(name).filter(|it| !it.to_string_lossy().contains('@'))?;
-            let is_own_file = value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
-            Some((name, value.clone(), is_own_file.then_some(value)))
+            let must_show_file = value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
+            Some((name, value.clone(), must_show_file.then_some(value)))
         });
         let user = Some(home.join(".local")).filter(|it| !site_packages(it).is_empty());
-        let of_pip = user.map(|it| ("PYTHONUSERBASE", it.clone(), Some(it.join("lib"))));
-        roots.chain(of_network).chain(of_pip).collect()
+        let pip_variable = user.map(|it| ("PYTHONUSERBASE", it.clone(), Some(it.join("lib"))));
+        roots.chain(network_variables).chain(pip_variable).collect()
     }
 
-    /// The copies of the project among these installations, and among those that programs link to.
+    /// Finds the installed copies of the project, which the sandbox must hide. Searches `installations`, and the
+    /// `linked` installations to which links in the `PATH` lead.
     fn installed_copies(&self, installations: &[PathBuf], linked: &[PathBuf]) -> Vec<PathBuf> {
         let Names { modules, packages, .. } = self.names;
-        // Another program's own environment may need the project as a library.
-        let own = linked.iter().filter(|it| packages.iter().any(|name| it.ends_with(name)));
+        // Search a linked installation only if it is named after the project. The environment of another program may
+        // need the project as a library.
+        let linked_to_project = linked.iter().filter(|it| packages.iter().any(|name| it.ends_with(name)));
         let versions = installations.iter().flat_map(|it| entries(&it.join("versions")));
         let user = self.home().join(".local");
         let mut copies = BTreeSet::new();
-        for folder in installations.iter().chain(own).cloned().chain(versions).chain([user]) {
+        for folder in installations.iter().chain(linked_to_project).cloned().chain(versions).chain([user]) {
             for site in site_packages(&folder) {
                 copies.extend(modules.iter().flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]));
             }
-            let is_for_programs =
+            let holds_installed_programs =
                 folder.ends_with(".cargo/bin") || (folder.ends_with("go/bin") && !folder.join("go").exists());
-            let packages = packages
-                .iter()
-                .map(|it| if is_for_programs { folder.join(it) } else { folder.join("lib/node_modules").join(it) });
+            let packages = packages.iter().map(|it| {
+                if holds_installed_programs { folder.join(it) } else { folder.join("lib/node_modules").join(it) }
+            });
             copies.extend(packages);
         }
         copies.into_iter().filter(|it| it.exists() && self.in_project(it).is_none()).collect()
     }
 }
 
-/// Lets cargo download again in a sandbox that was made for its offline use.
+/// Lets cargo download again: removes the variables that make it work offline from the user's `CARGO_HOME`.
 pub(super) fn end_offline_use(sandbox: &mut Sandbox) {
     let registry = sandbox.environment.get("CARGO_HOME").map(|it| Path::new(it).join("registry"));
     if registry.is_some_and(|it| sandbox.toolchains.contains(&it) || !it.exists()) {
@@ -182,10 +194,10 @@ fn site_packages(installation: &Path) -> Vec<PathBuf> {
 /// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and their interpreter.
 fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let with_parent = |folder: &Path| {
-        let is_part = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
-        // These folders also hold credentials.
+        let is_program_folder = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
+        // These parent folders also hold credentials, so only their `lib` is shown.
         let is_private = |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
-        match folder.parent().filter(|_| is_part) {
+        match folder.parent().filter(|_| is_program_folder) {
             Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
             Some(parent) if is_installation(parent) => vec![folder.to_owned(), parent.to_owned()],
             _ => vec![folder.to_owned()],
@@ -195,11 +207,13 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let links = ["python", "python3"].map(|it| folder.join(it));
     let interpreters = links.iter().flat_map(|it| [it.read_link().ok(), it.canonicalize().ok()]).flatten();
     let interpreters = Vec::from_iter(interpreters.filter(|it| it.is_absolute()));
-    let other = interpreters.iter().filter_map(|it| it.parent()).flat_map(with_parent);
-    with_parent(folder).into_iter().chain(other).collect()
+    let interpreter_folders = interpreters.iter().filter_map(|it| it.parent()).flat_map(with_parent);
+    with_parent(folder).into_iter().chain(interpreter_folders).collect()
 }
 
-/// What the links in a folder of `PATH` lead to, as those of pipx do: a whole installation, or only the file.
+/// The paths that the sandbox must show for the symbolic links in a folder of `PATH`, such as the links that pipx
+/// creates. If a link leads into the `bin` of an installation, that is the whole installation. Otherwise it is only the
+/// target file.
 fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let targets = entries(folder).filter(|it| it.is_symlink()).filter_map(|it| it.canonicalize().ok());
 
@@ -212,7 +226,8 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
     needed.collect()
 }
 
-/// Whether the folder above some programs has what they need. Any other one may have credentials, or be a project.
+/// Whether the parent of a `bin` or `shims` folder is an installation, which holds the files that these programs need.
+/// Any other parent must not be shown, because it may hold credentials or be a project.
 fn is_installation(folder: &Path) -> bool {
     let has = |name: &str| folder.join(name).exists();
     ["pyvenv.cfg", "libexec", "versions"].into_iter().any(has) || (has("lib") && !has(".git"))
@@ -223,7 +238,8 @@ fn is_system(path: &Path) -> bool {
     ["/usr", "/bin", "/sbin", "/lib"].iter().any(|it| path.starts_with(it))
 }
 
-/// The existing and allowed folders outside the system's own, without those that lie in another one.
+/// Keeps the folders that exist, are allowed, and are not system folders. Then drops each folder that lies inside
+/// another folder of the result.
 pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
     let plain = folders.iter().map(|it| it.components().collect::<PathBuf>());
     let folders: BTreeSet<PathBuf> = plain.filter(|it| it.exists() && !is_system(it) && is_allowed(it)).collect();

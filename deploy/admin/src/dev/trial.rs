@@ -1,4 +1,7 @@
 //! Tries a check in the sandbox of a runner on this machine: for `redlatch dev`, and for `redlatch propose check --try`.
+//!
+//! In such a *trial*, the check must pass on the *head*, the newest commit of the default branch, and must fail once
+//! the source files are broken. The *own check* is the check that `redlatch dev` defines.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -20,13 +23,13 @@ use super::grow::{own_check, read_service};
 use super::survey::Survey;
 use crate::services::binary;
 
-/// How often `redlatch dev` looks whether a head that has failed its trial is replaced.
+/// After the head has failed a trial, how often `redlatch dev` looks whether the default branch has moved.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The configuration of the first runner of a development organism.
 const RUNNER_FILE: &str = "clients/runner/runner.toml";
 
-/// Tries a check on the default branch. The sandbox is that of the runner in the development organism `folder`, or else
-/// one with the programs of this terminal.
+/// Tries a check on the default branch. Uses the sandbox of the runner in the development organism `folder`. Without
+/// such a runner, uses a sandbox with the programs of this terminal.
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or if the sandbox does not work.
@@ -40,7 +43,7 @@ pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) 
     let name = check.repository.as_str();
     let rules = client.for_call().await?.in_force().await?;
     let added = rules.repositories.iter().find(|it| it.name == check.repository);
-    let known = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
+    let repo_address = client.config().address_of(name).or(added.map(|it| it.url.as_str()));
     let sandbox = match folder.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
         Some(file) => read_service(&file).map(|(_, sandbox)| sandbox)?,
         None => Table::try_from(Survey::of(".").sandbox(work.path(), &Check::of(check), false)).unwrap_or_default(),
@@ -48,19 +51,19 @@ pub async fn try_check(client: &Client, check: &CheckV1, folder: Option<&Path>) 
     let request = Request {
         check: check.to_canonical(),
         protection: rules.constitution.protection_of(&check.repository).to_canonical(),
-        repo: known.unwrap_or(".").to_owned(),
+        repo: repo_address.unwrap_or(".").to_owned(),
         sandbox,
         folder: work.path().to_owned(),
     };
     let path = work.path().join("request");
-    let failed = |what: &dyn std::fmt::Display| {
+    let failure_of = |what: &dyn std::fmt::Display| {
         Failure::new(ExitCode::Error, format!("cannot try the check {}: {what}", check.name))
     };
-    file::create_file(&path, &serde_json::to_vec(&request).map_err(|it| failed(&it))?, Access::Private)?;
+    file::create_file(&path, &serde_json::to_vec(&request).map_err(|it| failure_of(&it))?, Access::Private)?;
     let mut runner = tokio::process::Command::new(binary("redlatch-runner")?);
     runner.arg(trial::COMMAND).arg(path).stdin(Stdio::null()).kill_on_drop(true);
-    let output = runner.output().await.map_err(|it| failed(&it))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| failed(&String::from_utf8_lossy(&output.stderr).trim()))
+    let output = runner.output().await.map_err(|it| failure_of(&it))?;
+    serde_json::from_slice(&output.stdout).map_err(|_| failure_of(&String::from_utf8_lossy(&output.stderr).trim()))
 }
 
 /// Prints the result of a trial.
@@ -69,23 +72,23 @@ pub fn report(trial: &Trial) {
     output::note(&format!("{start}{}", escape::lines(&trial.text)));
 }
 
-/// Says what the organism's check is, and what it may reach.
+/// Prints the organism's setup and check, and which network access each has.
 pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
-    let has = |key| sandbox.get(key).and_then(toml::Value::as_bool) == Some(true);
-    let reach = |has_network, hosts: &[String]| match hosts {
-        [_, ..] if !has("network") => format!("with access only to {}", hosts.join(", ")),
+    let is_enabled = |key| sandbox.get(key).and_then(toml::Value::as_bool) == Some(true);
+    let describe_access = |has_network, hosts: &[String]| match hosts {
+        [_, ..] if !is_enabled("network") => format!("with access only to {}", hosts.join(", ")),
         _ if has_network => "with the network".to_owned(),
         _ => "without the network".to_owned(),
     };
     if !check.setup.is_empty() {
         output::note(&format!(
             "setup, {}: {}",
-            reach(has("network") || has("setup_network"), &check.setup_hosts),
+            describe_access(is_enabled("network") || is_enabled("setup_network"), &check.setup_hosts),
             escape::line(&check.setup)
         ));
     }
-    let network = reach(has("network"), &check.hosts);
+    let network = describe_access(is_enabled("network"), &check.hosts);
     output::note(&format!("every commit must pass this check, {network}: {}", escape::line(&check.command)));
     let what = if check.test_paths.is_empty() {
         "changes how the check runs"
@@ -103,6 +106,7 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     let check = check.filter(|it| it.terms.ci_optional.is_none())?;
     let stored = folder.join(trial::FILE);
     let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    // A result that is older than the runner's configuration may come from another sandbox.
     let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
     if is_current
         && Trial::stored(folder).is_some_and(|it| it.check == check.digest().to_string() && !it.verdict.is_warning())
@@ -123,8 +127,11 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     Some(trial.verdict)
 }
 
-/// Waits for the trial, unless `result` is given. Then tries the check again after each move of the default branch,
-/// until the head passes it. Never returns.
+/// Finishes the first trial. As long as the head fails the check, tries again after each move of the default branch.
+/// Never returns.
+///
+/// `result` is the output of `trial` if that future has already ended. If `result` is `None`, this function awaits
+/// `trial`.
 pub(super) async fn finish<T>(
     folder: &Path,
     operator: &Common,
@@ -138,13 +145,14 @@ pub(super) async fn finish<T>(
     let head = || {
         let client = operator.client("operator").ok()?;
         let address = client.config().address_of(super::grow::repository(&client))?;
-        // Only the gated copy is asked. A forge limits the requests.
+        // This reads only the organism's local copy of the repository. A forge is not polled, because it limits
+        // requests.
         Git::of_directory(Path::new(address)).line(&["rev-parse", "HEAD"]).ok()
     };
     while verdict == Some(TrialVerdict::HeadFails)
-        && let Some(failed) = head()
+        && let Some(failed_head) = head()
     {
-        while head().is_none_or(|it| it == failed) {
+        while head().is_none_or(|it| it == failed_head) {
             world::sleep(POLL_INTERVAL).await;
         }
         verdict = try_own_check(folder, operator).await;

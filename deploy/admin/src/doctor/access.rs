@@ -1,4 +1,6 @@
-//! Tries what a service's account must be able to do: read a gate's files, fetch and push.
+//! The part of `redlatch doctor` that tests the rights of a service's Unix account. Each such test is a *trial*: the
+//! account must be able to read a gate's files, and to fetch from the service's repositories. A runner or a gate must
+//! also be able to push.
 //!
 //! The trial push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea checks
 //! the right to write only when a push arrives.
@@ -24,7 +26,8 @@ const GIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The exit code of `access.sh` if only the push has failed.
 const PUSH_FAILED: i32 = 3;
 
-/// Prints the first path if the account cannot write there, and each other path that it cannot read.
+/// A shell script that prints what the account cannot do. Its first argument is a folder that must be writable, and the
+/// other arguments are files that must be readable.
 const TRY_FILES: &str = r#"
 folder=$1; while [ ! -e "$folder" ]; do folder=$(dirname "$folder"); done
 [ -w "$folder" ] || echo "write to $1"
@@ -35,13 +38,14 @@ shift; for file; do [ -r "$file" ] || echo "read $file"; done
 struct Remote {
     name: String,
     url: String,
-    /// The section with the login. `Null` if git finds the login in the account's home folder.
+    /// The section of the configuration that has the login. `Null` if git finds the login in the account's home folder.
     login: Value,
 }
 
-/// Runs all trials of one configuration.
+/// Runs all trials of one configuration, and returns a finding for each trial that fails or cannot run.
 pub(super) async fn troubles(configuration: &Configuration, account: &Account) -> Vec<Trouble> {
     let has_hosts = !configuration.content["evaluate"]["git"]["hosts"][0].is_null();
+    // An *added* repository is one that persons have added after the founding. Only the journal has its URL.
     let uses_added = has_hosts || matches!(configuration.kind.file, "runner.toml" | "brain.toml");
     let added = if uses_added { configuration.added_repositories().await } else { Some(BTreeMap::new()) };
     let unlisted = added.is_none().then(|| Trouble {
@@ -52,30 +56,32 @@ pub(super) async fn troubles(configuration: &Configuration, account: &Account) -
     });
     let remotes = remotes(configuration, added.unwrap_or_default());
     let trials = join_all(remotes.iter().map(|it| try_remote(configuration, account, it)));
-    let (of_files, of_remotes) = futures::join!(try_gate_files(configuration, account), trials);
+    let (files_result, remote_results) = futures::join!(try_gate_files(configuration, account), trials);
     let trouble = |severity, what, next: &str| Trouble {
         severity,
         place: configuration.kind.file.to_owned(),
         what: without_logins(&format!("{} {what}", account.shown())),
         next: next.to_owned(),
     };
+    // For each trial, in the order of the results: what it has tried, and the advice if it fails.
     let files = ("its files", "give these files and their folders to the account with chown");
     let next =
         "correct the URL, or give the account a login with this right: `redlatch install --help` has the options";
-    let subjects = [files].into_iter().chain(remotes.iter().map(|it| (it.url.as_str(), next)));
-    let results = [of_files].into_iter().chain(of_remotes).zip(subjects);
-    let judged = results.filter_map(|(result, (subject, next))| match result {
+    let targets = [files].into_iter().chain(remotes.iter().map(|it| (it.url.as_str(), next)));
+    let results = [files_result].into_iter().chain(remote_results).zip(targets);
+    let judged = results.filter_map(|(result, (target, next))| match result {
         Ok(None) => None,
         Ok(Some(failed)) => Some(trouble(Severity::Broken, format!("cannot {failed}"), next)),
         Err(error) => {
-            let what = format!("could not try {subject}: {error}");
+            let what = format!("could not try {target}: {error}");
             Some(trouble(Severity::Unknown, what, "check this host and its network, then repeat this command"))
         }
     });
     judged.chain(unlisted).collect()
 }
 
-/// What the account cannot do with the files of a gate. The other services have `config check` for this.
+/// Describes what the account cannot do with the files of a gate. `None` if nothing is denied, or if the trial does not
+/// apply. It applies only to a gate with its own account, because `config check` does this for the other services.
 async fn try_gate_files(configuration: &Configuration, account: &Account) -> io::Result<Option<String>> {
     let (Account::Service(_), None, Some(state)) = (account, configuration.kind.service, configuration.file("state"))
     else {
@@ -107,7 +113,9 @@ fn remotes(configuration: &Configuration, mut added: BTreeMap<String, String>) -
         let mut hosts = git["hosts"].as_array().into_iter().flatten();
         hosts.find(|it| is_below(url, &configuration.address_in(&it["prefix"]))).cloned()
     };
+    // `urls` begins with the added repositories that the service can use. `configured` lists those in its own file.
     let (mut urls, configured): (BTreeMap<String, String>, Vec<(String, Value)>) = match configuration.kind.file {
+        // A gate has at most one remote: the repository on its forge.
         "gate.toml" => {
             let login = configuration.sibling(FORGE_FILE);
             let remote = Remote { name: text(&content["repository"]), url: text(&login["url"]), login };
@@ -126,19 +134,22 @@ fn remotes(configuration: &Configuration, mut added: BTreeMap<String, String>) -
     urls.into_iter().map(|(name, url)| Remote { name, login: host_of(&url).unwrap_or_default(), url }).collect()
 }
 
-/// The verifier's rule for the URLs that get the login of a host. No prefix may match another host's name.
+/// Whether `url` gets the login that is configured for `prefix`. The verifier applies the same rule. The prefix must
+/// end with a separator, so that it cannot match the beginning of another host's name.
 fn is_below(url: &str, prefix: &str) -> bool {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
     let rest = url.strip_prefix(prefix).filter(|_| prefix.ends_with(['/', ':']) && !prefix.ends_with("//"));
     rest.is_some_and(|it| it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-']))
 }
 
-/// What the account cannot do with a repository.
+/// Fetches from a repository as the account, and for a runner or gate also pushes. Describes the step that has failed,
+/// or returns `None` if all steps work.
 async fn try_remote(configuration: &Configuration, account: &Account, remote: &Remote) -> io::Result<Option<String>> {
     let Remote { name, url, login } = remote;
     let kind = configuration.kind.file;
     let forge = configuration.path.with_file_name(FORGE_FILE);
-    // The owner of these files chooses the account, the token's file, and the server that gets the token.
+    // Refuse files that another account owns. Their owner chooses the account, the token's file, and the server that
+    // gets the token, and so could use this trial to steal a token.
     let mut settings = configuration.path.ancestors().take(2).chain([forge.as_path()]);
     if let Some(path) = settings.find(|it| account.is_foreign(it)) {
         return Err(io::Error::other(format!("{} belongs to another account", path.display())));
@@ -149,7 +160,7 @@ async fn try_remote(configuration: &Configuration, account: &Account, remote: &R
     }
     let folder = account.temporary_folder()?;
     let mut command = account.command("sh", &[]);
-    // Other accounts can read arguments, but no variables.
+    // Pass the values as environment variables, because other accounts can read a process's arguments.
     command.args(["-c", include_str!("access.sh")]).env("FOLDER", folder.path()).env("URL", url);
     for key in ["token_file", "ssh_key", "authority"] {
         command.env(key.to_uppercase(), configuration.path_in(&login[key]).unwrap_or_default());
@@ -168,9 +179,9 @@ async fn try_remote(configuration: &Configuration, account: &Account, remote: &R
         Some(PUSH_FAILED) => "push to",
         _ => "fetch",
     };
-    // A server can repeat the login in its own lines.
-    let own_lines = messages.lines().filter(|it| !it.starts_with("remote:") && !it.contains("remote error:"));
-    let reason = git::reason(&without_logins(&Vec::from_iter(own_lines).join("\n")));
+    // Drop the lines that the server has written, because they may repeat the login.
+    let git_lines = messages.lines().filter(|it| !it.starts_with("remote:") && !it.contains("remote error:"));
+    let reason = git::reason(&without_logins(&Vec::from_iter(git_lines).join("\n")));
     Ok(Some(format!("{verb} {name} at {url}: {reason}")))
 }
 

@@ -1,4 +1,6 @@
-//! Runs a program as the unit of a service would: with its account, its variables, its home folder and its keys.
+//! Runs a program as the systemd unit of a service would: with the unit's Unix account, variables, home folder and
+//! keys.
+//! `redlatch doctor` uses this to find out what the service itself can do.
 //!
 //! Only root can change the account. Any other caller runs the program as itself.
 
@@ -20,12 +22,15 @@ use tokio::process::Command;
 
 use super::configuration::Configuration;
 
-/// Timeout of a program that asks only this host.
+/// Timeout of a program that needs no other host.
 pub(super) const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The `PATH` that systemd gives a unit.
 const UNIT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Runs in a mount namespace of its own. So the copies of the keys are on no disk, and end with the program.
+/// A shell script that copies the keys, mounts the unit's folders, and then runs the program as the service's account.
+/// Its arguments are the user, the group, any number of triples `KIND SOURCE TARGET`, then `--` and the program.
+///
+/// The script runs in a mount namespace of its own. So the copies of the keys are on no disk, and end with the program.
 const ENTER_ACCOUNT: &str = r#"
 user=$1 group=$2; shift 2
 mount -n -t tmpfs tmpfs /dev/shm
@@ -44,6 +49,7 @@ exec setpriv --reuid "$user" --regid "$group" --init-groups --no-new-privs "$@"
 pub(super) enum Account {
     /// The account that has started `doctor`.
     Caller,
+    /// The account of the service's unit.
     Service(Unit),
 }
 
@@ -52,7 +58,8 @@ pub(super) struct Unit {
     account: String,
     user: u32,
     group: u32,
-    /// Whether only root can change which keys the configuration names.
+    /// Whether root may copy the configured keys for the process. True if the configuration belongs to root, so that no
+    /// other account can choose which files are copied.
     passes_keys: bool,
     variables: Vec<(String, String)>,
     /// Source and target of each folder that the process sees at another path.
@@ -60,10 +67,10 @@ pub(super) struct Unit {
 }
 
 impl Account {
-    /// The service's account, if it exists and root calls.
+    /// The service's account, if that account exists and `doctor` runs as root. Otherwise the caller's account.
     pub(super) async fn of(configuration: &Configuration) -> Account {
         let genesis = configuration.file("genesis").and_then(|it| setup::read_genesis(&it).ok());
-        // `redlatch dev` runs every process as its caller, also on a host with the packages.
+        // `redlatch dev` runs every process as its caller, also on a host that has the services' accounts.
         let is_development = genesis.is_some_and(|it| it.record().kind != OrganismKind::Production);
         if !geteuid().is_root() || (is_development && !configuration.path.starts_with("/etc/redlatch")) {
             return Account::Caller;
@@ -79,11 +86,12 @@ impl Account {
         }
     }
 
-    /// A command of this account. `keys` has the variable and the file of each key that the unit passes.
+    /// Builds a command that runs `program` as this account. For each key that the unit passes to the process, `keys`
+    /// has the name of the variable and the key's file.
     pub(super) fn command(&self, program: impl AsRef<OsStr>, keys: &[(String, PathBuf)]) -> Command {
         let Account::Service(unit) = self else {
             let mut command = Command::new(program);
-            // These variables are meant for `doctor` itself.
+            // Drop the variables of redlatch, because they are meant for `doctor` itself.
             let is_passed = |(name, _): &(OsString, OsString)| !name.to_string_lossy().starts_with(ENV_PREFIX);
             command.env_clear().envs(environment::all().filter(is_passed)).process_group(0);
             return command;
@@ -118,7 +126,8 @@ impl Account {
         fs::metadata(path).is_ok_and(|it| it.uid() != 0 && it.uid() != user)
     }
 
-    /// Whether this account may run a command that a file names. A caller runs only its own commands.
+    /// Whether this account may run a command that is configured in `file`. A service's account always may. The
+    /// caller's account may only if it owns the file.
     pub(super) fn may_run_commands_of(&self, file: &Path) -> bool {
         matches!(self, Account::Service(_)) || fs::metadata(file).is_ok_and(|it| it.uid() == geteuid().as_raw())
     }
@@ -137,7 +146,8 @@ impl Account {
 }
 
 impl Unit {
-    /// Asks systemd, so that drop-ins count. Without systemd, the shipped unit's account applies.
+    /// Reads the unit's settings from systemd, so that drop-in files are included. Without systemd, uses the account of
+    /// the shipped unit. `None` if the configuration has no unit, or if the account does not exist.
     async fn of(configuration: &Configuration) -> Option<Unit> {
         let (name, shipped_account) = configuration.unit()?;
         let properties = "--property=User,Environment,BindReadOnlyPaths";
@@ -173,7 +183,7 @@ fn belongs_to_root(file: &Path) -> bool {
     file.ancestors().all(|path| fs::metadata(path).is_ok_and(|it| it.uid() == 0))
 }
 
-/// Splits a property of systemd. A word with special characters is in double quotes.
+/// Splits the value of a systemd property into words. A word with special characters is in double quotes.
 fn words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = String::new();
@@ -191,7 +201,7 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// What a program prints for the caller. Empty if the program cannot run.
+/// Runs a program as the caller, and returns its standard output. Empty if the program cannot run.
 async fn printed(program: &str, arguments: &[&str]) -> String {
     let output = run(Account::Caller.command(program, &[]).args(arguments), LOCAL_TIMEOUT).await;
     output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()

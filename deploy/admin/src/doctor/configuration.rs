@@ -1,6 +1,8 @@
 //! Finds the configuration files in the folder of a host, and reads what all kinds of them have in common.
 //!
-//! The processes themselves check the rest of their files. This module does not depend on them.
+//! `redlatch doctor` uses this to learn each process's files, keys and listen addresses, and which processes it calls.
+//! The files are read as untyped values, so this module needs no crate of those processes. Each process validates the
+//! rest of its file itself.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,15 +31,16 @@ const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Kind {
     /// Name of the file.
     pub file: &'static str,
-    /// The binary that `config check` can ask, which is also the name of its unit and its account.
+    /// The service's executable, which has the command `config check`. Its unit and its account have the same name.
+    /// `None` for a client or a gate, which the `redlatch` tool runs.
     pub(crate) service: Option<&'static str>,
     /// Command that makes the running process read its certificates again.
     pub(crate) reload: Option<&'static str>,
-    /// Key of the folder with the state.
+    /// The configuration key that names the folder with the process's state.
     pub(super) data: &'static str,
     /// Roles that the certificate may have.
     pub(super) roles: &'static [Role],
-    /// Keys that name the processes to call, and their role.
+    /// The configuration keys that hold the addresses of other processes, each with the role of these processes.
     calls: &'static [(&'static str, Role)],
 }
 
@@ -124,7 +127,7 @@ pub(crate) struct Configuration {
     pub(super) content: Value,
 }
 
-/// A process that a configuration names.
+/// A process whose address is in a configuration, because the configured process calls it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Called {
     pub(super) role: Role,
@@ -132,13 +135,15 @@ pub(super) struct Called {
     pub(super) address: String,
 }
 
-/// Reads all configuration files in a folder. A file that cannot be read is returned as its failure.
+/// Reads all configuration files in a folder. Returns each file's name with its content, or with the failure to read
+/// it.
 pub(crate) fn find(folder: &Path) -> Vec<(&'static str, Result<Configuration, Failure>)> {
     let present = KINDS.iter().filter(|kind| folder.join(kind.file).symlink_metadata().is_ok());
     present.map(|kind| (kind.file, Configuration::read(kind, folder))).collect()
 }
 
-/// Like [`find`], and also in the folders directly below, where a verifier beside a node and each gate have theirs.
+/// Like [`find`], but also searches the direct subfolders. Each gate has its configuration in such a subfolder, and so
+/// has a verifier that shares its host with a node.
 pub(crate) fn find_below(folder: &Path) -> Vec<(&'static str, Result<Configuration, Failure>)> {
     let below = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     find(folder).into_iter().chain(below.flat_map(|it| find(&it))).collect()
@@ -169,7 +174,7 @@ impl Configuration {
         Ok(Configuration { kind, path, tls, content })
     }
 
-    /// The path under a key. Relative paths count from the folder of the configuration file.
+    /// The path under a key. A relative path is resolved against the folder of the configuration file.
     pub(crate) fn file(&self, key: &str) -> Option<PathBuf> {
         self.path_in(&self.content[key])
     }
@@ -211,7 +216,8 @@ impl Configuration {
         all.map(|(setting, file)| (format!("{ENV_PREFIX}{}", setting.to_uppercase()), file)).collect()
     }
 
-    /// The URL of each repository that persons have added for this party. `None` if the nodes do not answer.
+    /// The URL of each repository that persons have added after the founding, by name. If this party is a subject, only
+    /// the repositories in its scopes. `None` if the nodes do not answer.
     pub(super) async fn added_repositories(&self) -> Option<BTreeMap<String, String>> {
         let client = Client::open(ClientConfig {
             genesis: self.file("genesis")?,
@@ -223,10 +229,11 @@ impl Configuration {
         });
         let client = client.ok()?.without_storing().with_deadline(ROSTER_TIMEOUT);
         let rules = client.in_force().await.ok()?;
-        let own =
+        let own_subject =
             rules.subjects.iter().find(|it| it.subject_id.as_str() == client.credentials().identity().name.as_str());
         let added = rules.repositories.iter().filter(|it| it.effector_address().is_none());
-        let usable = added.filter(|repository| own.is_none_or(|subject| subject.scopes.contains(&repository.name)));
+        let usable =
+            added.filter(|repository| own_subject.is_none_or(|subject| subject.scopes.contains(&repository.name)));
         Some(usable.map(|it| (it.name.to_string(), it.url.to_string())).collect())
     }
 
@@ -237,8 +244,8 @@ impl Configuration {
             let path = path.as_str().filter(|it| !it.is_empty())?;
             Some((key.clone(), beside(&self.path, Path::new(path))))
         });
-        let of_subject = self.file("signing_key");
-        named.chain(of_subject.map(|path| ("signing_key".to_owned(), path))).collect()
+        let subject_key = self.file("signing_key");
+        named.chain(subject_key.map(|path| ("signing_key".to_owned(), path))).collect()
     }
 
     /// Addresses on which the process listens, by purpose.
@@ -253,7 +260,8 @@ impl Configuration {
             .collect()
     }
 
-    /// The processes that this one calls. The pins name the only sentinel and the only actuator.
+    /// The processes that this configuration calls. The file gives only an address for the sentinel and the actuator,
+    /// so their names come from the pins.
     pub(super) fn calls(&self) -> Vec<Called> {
         let mut called = Vec::new();
         for (key, role) in self.kind.calls {
@@ -275,7 +283,8 @@ impl Configuration {
         called
     }
 
-    /// Like [`Configuration::calls`], with the parties that were admitted since, and without those that were removed.
+    /// Like [`Configuration::calls`], but corrected by the current roster: adds the nodes and verifiers that were
+    /// admitted later, and drops those that were removed.
     pub(super) async fn current_calls(&self, credentials: &Credentials) -> Vec<Called> {
         let mut called = self.calls();
         let Some(rosters) = self.rosters(credentials).await else {
@@ -298,7 +307,8 @@ impl Configuration {
         called
     }
 
-    /// The rosters, as far as the nodes prove them.
+    /// The chain of rosters, extended by every change that the nodes can prove. A node asks its peers, and any other
+    /// party asks the nodes as a client. The new addresses also go into the directory of `credentials`.
     async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
         let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
         let stored = self.file("state").and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
@@ -310,29 +320,30 @@ impl Configuration {
             return Some(chain);
         }
         let mut peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
-        // If all its peers have moved, only the node itself knows their addresses.
-        if let Some(own) = self.content["listen"]["peers"].as_str() {
-            peers.insert(credentials.identity().name.as_str().to_owned(), own.to_owned());
+        // Also ask the node on this host. If all its peers have moved, only this node knows their new addresses.
+        if let Some(own_address) = self.content["listen"]["peers"].as_str() {
+            peers.insert(credentials.identity().name.as_str().to_owned(), own_address.to_owned());
         }
         let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
         let links = Vec::from_iter(answers.into_iter().flatten().flatten().filter_map(|it| Receipt::parse(&it).ok()));
         for link in &links {
-            // An unproven link changes nothing.
+            // Ignore the error: a link without a valid proof leaves the chain unchanged.
             let _ = chain.add_link_among(link, &links);
         }
         credentials.directory().learn_roster(chain.roster());
         Some(chain)
     }
 
-    /// The name of the only holder of a role. It has the name of its role if no pin says otherwise.
+    /// The name of the only party with this role, taken from the pins. Without a pin, the name of the role itself.
     fn pinned(&self, role: Role) -> String {
         let mut holders = self.tls.pins.keys().filter_map(|it| it.split_once('/'));
-        let holder = holders.find(|(of, _)| *of == role.as_str());
+        let holder = holders.find(|(pinned_role, _)| *pinned_role == role.as_str());
         holder.map_or(role.as_str(), |(_, name)| name).to_owned()
     }
 }
 
-/// The proofs of the roster changes, as one node shows them to another. The root may have replaced its key.
+/// Asks another node for the proofs of the roster changes. The connection accepts any TLS key, because the root may
+/// have replaced that node's key. So the caller must verify each proof.
 async fn links_of_peer(dialer: &Dialer, name: &str, address: &str) -> Option<Vec<Vec<u8>>> {
     let peer = PeerIdentity::new(dialer.identity().organism, Role::Node, name).ok()?;
     let link = dialer.unverified_line(address, &peer).ok()?;

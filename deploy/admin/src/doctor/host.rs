@@ -1,4 +1,7 @@
-//! Gathers the facts about one configuration: its files, its folder, its addresses and its process. Changes nothing.
+//! Gathers the facts that `redlatch doctor` judges about one configuration on this host. Changes nothing.
+//!
+//! `inspect` checks the files, the data folder and the listen addresses. `ask` then adds the facts that take longer,
+//! because they need the running process or another program.
 
 use std::error::Error;
 use std::net::{SocketAddr, TcpListener};
@@ -35,6 +38,7 @@ pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Crede
     failed.extend(records(configuration));
     let data = configuration.file(configuration.kind.data);
     let instance = configuration.path.parent().and_then(Instance::of);
+    // The name of the unit or the account. A party that shares its server has names of its own, from its `Instance`.
     let named = |name: fn(&Instance) -> String| {
         configuration.kind.service.map(|shipped| instance.as_ref().map_or_else(|| shipped.to_owned(), name))
     };
@@ -74,10 +78,12 @@ fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
     let check = |key: String, path: PathBuf| match key.as_str() {
         "share_passphrase" => file::read_private(&path).err().map(failure),
         "signing_key" => keys::load_key(&path).err().map(failure),
-        // Never sign here: that would load a library which the file's owner names. The service reports its token.
+        // Only open the key, and never sign with it. For a key in a PKCS #11 token, signing would load a library that
+        // the owner of the key file chooses. The running service reports the state of its token.
         _ => keys::open_key(&path, keys::COMMAND_TIMEOUT).err().map(failure),
     };
     let secrets = configuration.secrets().into_iter();
+    // If a secret exists both sealed and plain, the two forms must be equal.
     secrets
         .filter_map(|(key, path)| file::sealed::compare(&path).err().map(failure).or_else(|| check(key, path)))
         .collect()
@@ -130,18 +136,20 @@ fn records(configuration: &Configuration) -> Vec<FailedCheck> {
     failed
 }
 
+/// Examines the folder in which a process keeps its state. `service` is the service's Unix account, or `None` for a
+/// configuration of the `redlatch` tool.
 fn data_facts(path: &Path, service: Option<&str>) -> DataFacts {
     let mut facts = DataFacts { path: path.to_owned(), ..DataFacts::default() };
     let found = fs::metadata(path).ok();
     facts.is_blocked = found.as_ref().is_some_and(|it| !it.is_dir());
-    // The folder of a tool has little in it, and belongs to the person who uses it.
+    // The tool's folder needs no further checks: it holds little data, and belongs to the person who uses the tool.
     let Some(account) = service else {
         return facts;
     };
     let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
     if let (Some(found), Some(ids)) = (&found, ids_of(&accounts, account)) {
-        let may = may_write((found.uid(), found.gid()), found.mode(), ids);
-        facts.refused_account = (!may).then(|| account.to_owned());
+        let is_writable = may_write((found.uid(), found.gid()), found.mode(), ids);
+        facts.refused_account = (!is_writable).then(|| account.to_owned());
     }
     let existing = path.ancestors().find(|it| it.exists());
     if let Some(existing) = existing.and_then(|it| it.canonicalize().ok()) {
@@ -152,7 +160,8 @@ fn data_facts(path: &Path, service: Option<&str>) -> DataFacts {
     facts
 }
 
-/// Whether an account may create files in a folder. Both are given as user and group.
+/// Whether an account may create files in a folder. The folder's owner and the account are each a user id and a group
+/// id.
 fn may_write((owner, owner_group): (u32, u32), mode: u32, account: (u32, u32)) -> bool {
     let shift = match account {
         (0, _) => return true,
@@ -164,7 +173,7 @@ fn may_write((owner, owner_group): (u32, u32), mode: u32, account: (u32, u32)) -
     (mode >> shift) & 0o3 == 0o3
 }
 
-/// The type of the file system that has a path, from the list of mounts.
+/// The type of the file system that contains `path`, from the list of mounts.
 fn file_system(mounts: &str, path: &Path) -> Option<String> {
     let mounts = mounts.lines().filter_map(|line| {
         let mut fields = line.split(' ').skip(1);
@@ -172,10 +181,11 @@ fn file_system(mounts: &str, path: &Path) -> Option<String> {
         let name = fields.next()?.to_owned();
         path.starts_with(&place).then_some((place.len(), name))
     });
-    // A later mount hides an earlier one at the same place.
+    // The longest mount point wins. Among equal ones `max_by_key` returns the last, which hides the earlier mounts.
     mounts.max_by_key(|(length, _)| *length).map(|(_, name)| name)
 }
 
+/// Tries to bind each listen address, to see whether it is free, taken or unusable.
 fn listeners(configuration: &Configuration) -> Vec<Listener> {
     let state = |address: &str| match address.parse::<SocketAddr>() {
         Err(error) => ListenerState::Unusable(error.to_string()),
@@ -192,7 +202,8 @@ fn listeners(configuration: &Configuration) -> Vec<Listener> {
 /// Adds whether the process is ready, whether it could start, and what its account cannot reach.
 pub(super) async fn ask(configuration: &Configuration, facts: &mut HostFacts) {
     let account = Account::of(configuration).await;
-    // A caller that cannot read the keys is not the service, so its own login proves nothing.
+    // Skip the trials of access if the caller cannot read the keys. Such a caller is not the service, so its own rights
+    // say nothing about the service's rights.
     let is_denied = facts.failed.iter().any(|it| it.denied);
     let access = async { if is_denied { Vec::new() } else { access::troubles(configuration, &account).await } };
     (facts.readiness, facts.start, facts.access) =
@@ -253,7 +264,7 @@ fn passed(text: &str) -> StartCheck {
     }
 }
 
-/// Reads the failure that a process has printed: see [`Failure`].
+/// Parses the text and the hint of a [`Failure`] that another process has printed.
 fn reported(text: &str) -> Failure {
     let text = text.trim();
     let text = text.split_once("error: ").map_or(text, |(_, rest)| rest);

@@ -1,4 +1,5 @@
-//! Turns facts about a host into findings, each with one next step. Pure: it asks nothing and changes nothing.
+//! The last step of `redlatch doctor`: turns the gathered facts about a host and its peers into findings. A *finding*,
+//! of the type `Trouble`, says what is wrong and gives one next step. This module does no I/O.
 
 use std::path::PathBuf;
 
@@ -9,7 +10,8 @@ use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 /// Less free space than this needs attention.
 const FREE_BYTES_MIN: u64 = 1 << 30;
-/// File systems that forget at a restart, and those of other machines. Both can lose what a process has promised.
+/// File systems that are lost at a restart, and network file systems. Both kinds can lose data that a process has
+/// already reported as stored.
 const UNSAFE_FILE_SYSTEMS: [&str; 10] =
     ["tmpfs", "ramfs", "overlay", "nfs", "nfs4", "cifs", "smb3", "9p", "ceph", "fuse.sshfs"];
 
@@ -18,17 +20,17 @@ const UNSAFE_FILE_SYSTEMS: [&str; 10] =
 pub(super) struct HostFacts {
     /// Name of the configuration file.
     pub(super) place: String,
-    /// The service, for example `redlatch-node`. `None` if nothing has to run.
+    /// The service, for example `redlatch-node`. `None` for the configuration of a client or a gate.
     pub(super) service: Option<String>,
     /// Checks of files that failed.
     pub(super) failed: Vec<FailedCheck>,
-    /// The own certificate, if it can be used.
+    /// The validity of the process's certificate. `None` if the credentials cannot be loaded.
     pub(super) certificate: Option<Validity>,
     pub(super) data: Option<DataFacts>,
     pub(super) listeners: Vec<Listener>,
     /// What `/readyz` says. `None` if the configuration has no such address.
     pub(super) readiness: Option<Readiness>,
-    /// What `config check` of the service says. `None` if it does not exist for this file.
+    /// What `config check` of the service says. `None` if this kind of configuration has no such command.
     pub(super) start: Option<StartCheck>,
     /// What the service's account cannot read, fetch or push.
     pub(super) access: Vec<Trouble>,
@@ -38,7 +40,7 @@ pub(super) struct HostFacts {
 #[derive(Debug)]
 pub(super) struct FailedCheck {
     pub(super) failure: Failure,
-    /// Whether only this account may not read the file.
+    /// Whether the check has failed only because the account that runs `doctor` may not read the file.
     pub(super) denied: bool,
 }
 
@@ -46,9 +48,9 @@ pub(super) struct FailedCheck {
 #[derive(Debug, Default)]
 pub(super) struct DataFacts {
     pub(super) path: PathBuf,
-    /// Whether something else than a folder is there. A missing folder is created at the start.
+    /// Whether the path exists, but is not a folder. A missing folder is no problem, because the process creates it.
     pub(super) is_blocked: bool,
-    /// The account of the process, if it must have the right to write and does not.
+    /// The account of the process, if that account may not write to the folder.
     pub(super) refused_account: Option<String>,
     pub(super) free_bytes: Option<u64>,
     pub(super) file_system: Option<String>,
@@ -75,8 +77,9 @@ pub(super) enum ListenerState {
 /// The answer of the diagnostics address.
 #[derive(Debug)]
 pub(super) enum Readiness {
-    /// The page.
+    /// The text of `/readyz`.
     Page(String),
+    /// No answer, with the reason.
     Silent(String),
 }
 
@@ -86,8 +89,9 @@ pub(super) enum StartCheck {
     Passed,
     /// The service starts, but a setting has no effect.
     Warned(Failure),
+    /// The service would not start.
     Refused(Failure),
-    /// It could not be asked.
+    /// `config check` itself could not be run.
     NotRun(Failure),
 }
 
@@ -103,7 +107,7 @@ pub(super) struct PeerFacts {
 /// How far the contact with a peer got.
 #[derive(Debug)]
 pub(super) enum Contact {
-    /// The address has no IP address.
+    /// The host name could not be resolved.
     UnknownHost(String),
     /// No connection to its port.
     Unreachable(String),
@@ -112,9 +116,9 @@ pub(super) enum Contact {
         text: String,
         next: Option<String>,
     },
-    /// It accepted the connection, but did not answer.
+    /// The peer accepted the connection, but did not answer.
     Silent(String),
-    /// The port is open. Without an own certificate, no more can be checked.
+    /// The port is open. Nothing more can be checked, because this host has no usable certificate.
     OnlyPort,
     Answered {
         build_id: Option<String>,
@@ -128,7 +132,9 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
     troubles.extend(facts.failed.iter().map(|it| failed(facts, it)));
     troubles.extend(certificate(facts, now_ms));
     troubles.extend(facts.listeners.iter().filter_map(|it| listener(facts, it)));
-    // The start would fail for the same reason that is already listed. An unsafe file system prevents no start.
+    // Leave out the result of `config check` if another finding already explains why the start would fail. Among the
+    // findings about the data folder, an unsafe file system is no such explanation, because it does not prevent a
+    // start.
     let is_explained = troubles.iter().any(|it| it.severity != Severity::Soon)
         || facts.data.as_ref().is_some_and(|it| it.is_blocked || it.refused_account.is_some());
     troubles.extend(facts.data.iter().flat_map(|it| data(facts, it)));
@@ -142,7 +148,7 @@ fn trouble(facts: &HostFacts, severity: Severity, what: impl Into<String>, next:
     Trouble { severity, place: facts.place.clone(), what: what.into(), next: next.into() }
 }
 
-/// A failure with its own hint.
+/// Turns a failure into a finding. The failure's hint becomes the next step.
 fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Trouble {
     let next =
         failure.hint.clone().unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.place));
@@ -199,7 +205,7 @@ fn listener(facts: &HostFacts, listener: &Listener) -> Option<Trouble> {
     let Listener { name, address, state } = listener;
     match state {
         ListenerState::Free => None,
-        // The process itself has taken it.
+        // The process answers, so assume that it holds the address itself.
         ListenerState::Taken if matches!(facts.readiness, Some(Readiness::Page(_))) => None,
         ListenerState::Taken => {
             let what = format!("another process listens on {address} (listen.{name})");
@@ -241,7 +247,8 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
     }
 }
 
-/// A finding for one line of `/readyz`: `unmet NAME: REASON` or `met   NAME: NOTE`.
+/// A finding for one line of `/readyz`: `unmet NAME: REASON` or `met   NAME: NOTE`. A met condition gives a finding
+/// only if it has a note.
 fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
     let (state, rest) = line.split_once(' ')?;
     let (name, reason) = rest.trim_start().split_once(": ")?;
@@ -283,6 +290,7 @@ fn meaning(condition: &str) -> &str {
     }
 }
 
+/// The next step for a condition of `/readyz`.
 fn next_for(condition: &str) -> &'static str {
     match condition {
         "start" => "do what the text says; the findings about peers show which processes are missing",
@@ -301,7 +309,7 @@ fn next_for(condition: &str) -> &'static str {
     }
 }
 
-/// The finding about one peer.
+/// The finding about one peer. `None` if nothing is known to be wrong.
 pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
     let PeerFacts { name, address, contact } = facts;
     let port = address.rsplit(':').next().unwrap_or_default();

@@ -1,7 +1,8 @@
-//! Finds out how far the contact with another process gets: its name, its port, its certificate, its answer.
+//! Tests the connection to a *peer*, a process that this host calls, for `redlatch doctor`. The steps are: resolve the
+//! host name, connect to the port, exchange certificates, and get an answer. The result says which step has failed.
 //!
-//! Every process is asked for the state of its node. Only nodes have one. But any answer, also a refusal, proves that
-//! both ends have accepted each other's certificates.
+//! Every peer gets the request `cluster`, although only nodes serve it. Any answer, even a refusal, proves that both
+//! ends have accepted each other's certificates.
 
 use std::error::Error as _;
 use std::io;
@@ -22,7 +23,8 @@ use super::judge::{Contact, PeerFacts};
 /// Timeout of each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Contacts one process. Without credentials, only its port is tried.
+/// Contacts one process. Without credentials, only its port is tried. If the process does not answer and has been
+/// replaced, its new address is tried too.
 pub(super) async fn ask(mut called: Called, credentials: Option<Credentials>) -> PeerFacts {
     let mut found = contact(&called, credentials.as_ref()).await;
     if !matches!(found, Contact::Answered { .. })
@@ -34,7 +36,7 @@ pub(super) async fn ask(mut called: Called, credentials: Option<Credentials>) ->
     PeerFacts { name: format!("{}/{}", called.role, called.name), address: called.address, contact: found }
 }
 
-/// The address of a replaced party, unless the configuration has it.
+/// The new address of a party that the root has replaced. `None` if there is none, or if it is the configured address.
 fn new_address(called: &Called, own: &Credentials) -> Option<String> {
     let peer = PeerIdentity::new(own.organism(), called.role, called.name.as_str()).ok()?;
     own.directory().address_after_replacement(own.identity().role, &peer).filter(|it| *it != called.address)
@@ -75,13 +77,16 @@ fn link(called: &Called, credentials: &Credentials) -> Result<Link, String> {
     link.map_err(|error| error.to_string())
 }
 
-/// Adds the build of a sentinel or an actuator, which another service of theirs reports. A sentinel does not ask: the
-/// actuator would log that its caller does not say what it runs as.
+/// If the peer is the sentinel or the actuator, adds its build to the contact. These two report their build through
+/// the call `meet`.
+///
+/// The call is skipped with the sentinel's credentials. The actuator expects the sentinel to report its own build in
+/// that call, and would log that the report is missing.
 async fn with_build(contact: Contact, link: &Link, credentials: &Credentials) -> Contact {
-    let reports = matches!(link.peer().role, Role::Sentinel | Role::Actuator);
+    let reports_build = matches!(link.peer().role, Role::Sentinel | Role::Actuator);
     let is_sentinel = credentials.identity().role == Role::Sentinel;
     match contact {
-        Contact::Answered { clock_skew_ms, .. } if reports && !is_sentinel => {
+        Contact::Answered { clock_skew_ms, .. } if reports_build && !is_sentinel => {
             let party = meet(link, None, STEP_TIMEOUT).await.ok();
             Contact::Answered { build_id: party.map(|it| it.runs_as.build.to_string()), clock_skew_ms }
         }
@@ -107,18 +112,21 @@ async fn answer(link: &Link) -> Contact {
     }
 }
 
-/// The clock of the other side minus the nearest time here at which it can have answered.
+/// How far the peer's clock is ahead of this host's clock. The peer has read its clock between `asked_ms` and `now_ms`,
+/// so the result is the distance of `theirs_ms` from that interval, and 0 within it.
 fn skew_ms(asked_ms: u64, now_ms: u64, theirs_ms: u64) -> i64 {
     let nearest = theirs_ms.clamp(asked_ms.min(now_ms), now_ms.max(asked_ms));
     let difference = i128::from(theirs_ms) - i128::from(nearest);
     i64::try_from(difference).unwrap_or(i64::MAX)
 }
 
+/// Interprets the error status of a call.
 fn refused(status: &Status) -> Contact {
     match failed(status) {
         Failed::NotTrusted(reason) => Contact::NotTrusted { text: reason.to_string(), next: reason.hint() },
         Failed::NeverConnected => Contact::Silent(status_text(status)),
-        // Only a status that the transport created has a source.
+        // A status with a source comes from the transport. One without a source is the peer's refusal, which is an
+        // answer.
         Failed::CutOff if status.source().is_some() => Contact::Silent(status_text(status)),
         Failed::CutOff => Contact::Answered { build_id: None, clock_skew_ms: None },
     }

@@ -1,4 +1,5 @@
-//! Finds each running `console watch` that other computers can reach without TLS or a token.
+//! `redlatch console watch` serves a *shared page*, a web page for several people. For `redlatch doctor`, this module
+//! finds each such running command that other computers can reach without TLS or a token.
 //!
 //! That command has no configuration file for these options, so its command line is the only source.
 
@@ -16,7 +17,8 @@ pub(super) fn warnings() -> Vec<String> {
     warnings
 }
 
-/// What a shared page lacks. `None` for another command. Any account can choose the words, so no text quotes them.
+/// The protections that the command with these `words` lacks. `None` unless it is `console watch` with `--listen`. The
+/// returned texts never quote the words, because any account on this host can choose them.
 fn judge(words: &[String]) -> Option<Vec<String>> {
     let is_tool = Path::new(words.first()?).file_name()? == "redlatch";
     let mut options = words.iter().skip_while(|it| *it != "console");

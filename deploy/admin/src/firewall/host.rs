@@ -1,4 +1,5 @@
-//! What the firewall reads from the host's configuration, and the programs that it runs.
+//! The firewall's access to its host. This module reads which connections the host itself needs, for DNS, time and ssh.
+//! It also runs `nft`, and manages the systemd units that keep the rules loaded.
 
 use std::collections::BTreeSet;
 use std::io::{self, Seek, Write};
@@ -22,7 +23,8 @@ const TIME_FILES: &str = "etc/systemd/timesyncd.conf etc/chrony.conf etc/chrony/
 const TIME_ACCOUNTS: [&str; 5] = ["systemd-timesync", "_chrony", "chrony", "ntp", "ntpsec"];
 const SSH_FILES: &str = "etc/ssh/sshd_config etc/systemd/system/ssh.socket etc/systemd/system/sshd.socket";
 
-/// Reads the configuration below `root`, and the administrator's rules in `folder`.
+/// Finds what the host itself needs. Reads the system's configuration below `root`, and the administrator's own rules
+/// in `folder`.
 pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) -> Result<Needs, Failure> {
     let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
     let servers = |hosts: &[String], accounts: &[&str]| Servers {
@@ -31,12 +33,14 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
     };
     let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
     let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
-    // Any name may be a pool, which gives each caller other addresses. Some daemons open their sockets as root.
+    // A time server with a host name may be a pool, whose addresses change. Such traffic can only be allowed by
+    // account.
+    // Add root to these accounts, because some time daemons open their sockets as root.
     if clocks.iter().any(|it| Network::parse(it).is_none()) {
         time_servers.accounts.insert(0);
     }
     let ssh = settings(root, SSH_FILES, &["port", "listenaddress", "listenstream"]);
-    let own = |name: &str| -> Result<String, Failure> {
+    let read_admin_rules = |name: &str| -> Result<String, Failure> {
         check_owner(&folder.join(name))?;
         Ok(String::from_utf8_lossy(&file::read_if_exists(&folder.join(name))?.unwrap_or_default()).into_owned())
     };
@@ -49,12 +53,13 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
         ssh_ports: ssh.iter().filter_map(|it| port(it)).chain([22]).chain(seen_ssh_ports.clone()).collect(),
         resolvers: servers(&settings(root, RESOLVER_FILES, &["nameserver"]), &RESOLVER_ACCOUNTS),
         time_servers,
-        own_input: own("input.nft")?,
-        own_output: own("output.nft")?,
+        own_input: read_admin_rules("input.nft")?,
+        own_output: read_admin_rules("output.nft")?,
     })
 }
 
-/// The values of lines like `KEY VALUE OPTION…` and `KEY=VALUE…`, in each file and in its folder `FILE.d`.
+/// Collects the values of `keys` from the space-separated `files`, and from the folder `FILE.d` of each. A line
+/// `KEY VALUE OPTION…` gives one value, and a line `KEY=VALUE…` gives all its values.
 fn settings(root: &Path, files: &str, keys: &[&str]) -> Vec<String> {
     let paths = files.split(' ').flat_map(|name| {
         let parts = std::fs::read_dir(root.join(format!("{name}.d"))).into_iter().flatten().flatten();
@@ -76,16 +81,17 @@ fn port(text: &str) -> Option<u16> {
     text.rsplit(':').next().filter(|_| Network::parse(text).is_none())?.parse().ok()
 }
 
-/// The ports of this ssh session and of the running ssh servers. A server's command line can set its port.
+/// The ports of this ssh session and of the running ssh servers. The configuration files are not enough, because a
+/// server's command line can also set its port.
 pub(crate) fn ssh_ports_in_use() -> Vec<u16> {
     let sockets = run("ss", &["-Hltnpe", "not src 127.0.0.0/8 and not src [::1]"], "").unwrap_or_default();
     let session = environment::variable("SSH_CONNECTION").unwrap_or_default();
     let session = session.to_string_lossy();
     let servers = sockets.lines().filter(|it| it.contains("\"sshd\"") || it.contains("\"dropbear\""));
-    // Any account can give a process such a name, but `ss` then shows its uid.
-    let of_root = servers.filter(|it| !it.contains(" uid:"));
+    // Any account can give a process such a name, so keep only root's sockets. `ss` prints a uid for all others.
+    let root_servers = servers.filter(|it| !it.contains(" uid:"));
     // The fourth word has the local port, in a line of `ss` and in `SSH_CONNECTION`.
-    of_root.chain([&*session]).filter_map(|it| port(it.split_whitespace().nth(3)?)).collect()
+    root_servers.chain([&*session]).filter_map(|it| port(it.split_whitespace().nth(3)?)).collect()
 }
 
 /// Refuses a file or folder through which another account could change the rules.
@@ -99,7 +105,8 @@ pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// The units that are stopped or disabled. `None` if no unit reads this folder.
+/// The firewall's units that are stopped or disabled. `None` if the host has no systemd, or if no unit serves this
+/// folder.
 pub(super) fn idle_units(folder: &Path) -> Option<Vec<String>> {
     let has_systemd = ["/run/systemd/system", "/etc/systemd/system"].iter().all(|it| Path::new(it).exists());
     let is_idle = |unit: &String| {
@@ -120,7 +127,8 @@ pub(super) fn has_update_failed(folder: &Path) -> bool {
     run("systemctl", &["is-failed", &unit_of(folder, "redlatch-firewall.service")], "").is_ok()
 }
 
-/// Refuses a network namespace that lacks an address of the process. The rules would cut off other processes there.
+/// Fails if the current network namespace lacks `address`, on which the process listens. The process then runs in
+/// another namespace, and rules that are loaded here would only cut off other processes.
 pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
     if UdpSocket::bind((address, 0)).is_err_and(|it| it.kind() == io::ErrorKind::AddrNotAvailable) {
         let text = format!("the process listens on {address}, which is no address of this network namespace");
@@ -130,7 +138,7 @@ pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Enables and starts the idle units, and returns them. `None` if no unit reads this folder.
+/// Enables and starts the idle units, and returns them. `None` if no unit serves this folder.
 pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<String>>, Failure> {
     let idle = idle_units(folder);
     for unit in idle.iter().flatten() {
@@ -158,7 +166,7 @@ fn run(program: &str, arguments: &[&str], input: &str) -> io::Result<String> {
     path.push(":/usr/sbin");
     let mut command = Command::new(program);
     if !input.is_empty() {
-        // A pipe could end early, and a part of the script would only delete the table.
+        // Pass the input in a file. A pipe could end early, and the beginning of an nft script only deletes the table.
         let mut file = tempfile::tempfile()?;
         file.write_all(input.as_bytes())?;
         file.rewind()?;

@@ -1,4 +1,5 @@
-//! Renders the chains of the firewall. Only numbers and the administrator's own rules reach the text.
+//! Renders the firewall's rules as nftables chains. Apart from the administrator's own rules, only parsed IP addresses,
+//! ports and user ids are put into the text, and never a host name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -6,7 +7,7 @@ use std::net::IpAddr;
 /// The last known addresses of each host name.
 pub(super) type Names = BTreeMap<String, BTreeSet<IpAddr>>;
 
-/// IPv6 finds no neighbour and no router without these messages.
+/// A rule for the messages that IPv6 needs to find neighbours and routers.
 const NEIGHBOURS: &str = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit, nd-router-advert, \
     mld-listener-query, mld-listener-report, mld2-listener-report } accept";
 /// DNS, also over TLS.
@@ -36,22 +37,24 @@ impl Network {
     }
 }
 
+/// The direction of an `Opening`.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Line {
-    /// Incoming, and no later rule can add a caller.
+    /// The incoming RED line. All other callers are dropped at once, so that no later rule can allow them.
     Red,
     Incoming,
     Outgoing,
 }
 
-/// A TCP port, and the names, addresses or ranges at the other end.
+/// Connections that the firewall allows: a TCP port, and the names, addresses or ranges at the other end.
 pub(super) struct Opening {
     pub line: Line,
     pub hosts: BTreeSet<String>,
     pub port: u16,
 }
 
-/// The servers of one protocol that all processes may ask, and the accounts that may ask any server.
+/// The outgoing traffic that is allowed for DNS or for time. Every process may call `addresses`, and the users in
+/// `accounts` may call any server.
 pub(super) struct Servers {
     pub addresses: BTreeSet<Network>,
     pub accounts: BTreeSet<u32>,
@@ -62,12 +65,16 @@ pub(super) struct Needs {
     pub ssh_ports: BTreeSet<u16>,
     pub resolvers: Servers,
     pub time_servers: Servers,
+    /// The administrator's rules for the input chain.
     pub own_input: String,
+    /// The administrator's rules for the output chain.
     pub own_output: String,
     /// The party's account, if other parties share its server.
     pub account: Option<u32>,
 }
 
+/// Returns the chains of the table. If the party shares its server, they restrict only that party's ports and account.
+/// Otherwise they restrict the whole host.
 pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> String {
     let mut input = String::new();
     let mut output = String::new();
@@ -86,7 +93,8 @@ pub(super) fn render(openings: &[Opening], names: &Names, needs: &Needs) -> Stri
     }
     for port in &needs.ssh_ports {
         input += &format!("tcp dport {port} accept\n");
-        // The kernel has not tracked the session that loads the first rules.
+        // Allow the replies of ssh explicitly. The session that loads the first rules has begun before connection
+        // tracking, so the kernel does not know it as established.
         output += &format!("tcp sport {port} tcp flags & ack == ack accept\n");
     }
     let Needs { own_input, own_output, .. } = needs;

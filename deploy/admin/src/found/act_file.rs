@@ -1,11 +1,13 @@
-//! The file of an act that replaces lost parties: the signed act, and what their new hosts need to know.
+//! The file with which the root replaces lost nodes, verifiers, sentinel or actuator. It holds the signed act, and
+//! the *setup*: what the hosts of the new parties need to write their configurations.
 //!
 //! ```text
 //!   root draft --replace ─▶ act, setup ─▶ root sign: shows both ─▶ one file ─▶ install, root bring, restore
 //! ```
 //!
-//! The act fixes the genesis, the new keys, the builds and the policy. Only the file's fingerprint covers the authority
-//! and the other parties' pins and addresses, so a new host compares it with the root's holder.
+//! The root's signature on the act covers the genesis, the new keys, the allowed builds and the sentinel's policy. It
+//! does not cover the certificate authority, nor the other parties' pins and addresses. So the administrator of a new
+//! host compares the fingerprint of the whole file with the holder of the root key.
 
 use minicbor::{Decode, Encode};
 use redlatch_client::Failure;
@@ -43,7 +45,8 @@ pub(crate) struct HostSetupV1 {
 }
 
 impl HostSetupV1 {
-    /// The terms that the act does not fix, for the root's holder. All values are escaped.
+    /// Lists the values that the act does not cover, so that the root's holder can read them before signing. All values
+    /// are escaped.
     pub(crate) fn terms(&self) -> String {
         let Addresses { peers, nodes, verifiers, sentinel, red_line, hold_line } = &self.addresses;
         let mut lines = vec![("new hosts trust", format!("ca.pem with SHA-256 {}", Digest::of(&self.authority.0)))];
@@ -107,6 +110,7 @@ impl ActFile {
         }
     }
 
+    /// What the new host of `party` must know about the organism to write its configuration.
     pub(crate) fn surroundings(&self, party: &Enrolment) -> Surroundings<'_> {
         let setup = &self.record.setup;
         let node = self.act.roster.nodes.iter().find(|it| it.name.as_str() == party.name);
@@ -124,7 +128,7 @@ impl ActFile {
     }
 }
 
-/// Role, name and admission of each seat that has one.
+/// Role, name and admission of each party in the roster that has an admission.
 pub(crate) fn admissions(roster: &RosterV1) -> Vec<(PartyRole, String, AdmissionV1)> {
     let nodes = roster.nodes.iter().map(|it| (PartyRole::Node, it.name.to_string(), &it.admission_optional));
     let verifiers = roster.verifiers.iter();
@@ -142,19 +146,21 @@ pub(crate) fn is_seated(party: &Enrolment, roster: &RosterV1) -> bool {
     admissions(roster).iter().any(|(.., it)| it.enrolment.0 == party.to_json())
 }
 
-/// What the roster pins for a sentinel or an actuator. Empty for other roles.
+/// The list of builds and the policy that a new sentinel or actuator must use, as files and settings. The roster pins
+/// them by their digests. Empty for other roles.
 #[derive(Debug, Default)]
 pub(crate) struct Pinned {
-    /// The texts that were used.
+    /// The pinned texts from which `files` and `settings` were made.
     pub(crate) texts: Vec<Bytes>,
-    /// Files of the party's folder.
+    /// Name and content of the files to write into the party's folder.
     pub(crate) files: Vec<(&'static str, Vec<u8>)>,
-    /// Keys of the party's configuration.
+    /// The keys to set in the party's configuration.
     pub(crate) settings: Table,
 }
 
 impl Pinned {
-    /// Finds each text by its digest, so `known` needs no proof.
+    /// Finds the texts that the roster pins for this role among `known`. Each text is found by its digest, so `known`
+    /// need not be trusted.
     ///
     /// # Errors
     /// [`Failure`] if a text is missing.
@@ -191,7 +197,7 @@ impl Pinned {
             rules.insert("policies".to_owned(), "./policies.cedar".into());
         }
         let mut entry = |key: &str| Some((key.to_owned(), policy.remove(key)?));
-        // An empty list would keep the administrator from adding entries with `[[…]]`.
+        // Leave out an empty list, which in TOML would keep the administrator from adding entries with `[[…]]`.
         let has_entries = |(_, list): &(String, Value)| list.as_array().is_some_and(|it| !it.is_empty());
         rules.extend(entry("tripwires").filter(has_entries));
         self.settings.extend(entry("signals").filter(has_entries));
@@ -199,6 +205,7 @@ impl Pinned {
         Ok(())
     }
 
+    /// Returns the text with this digest from `known`, and adds it to `texts`. `what` names the text in the error.
     fn take(&mut self, known: &[Bytes], digest: Digest, what: &str) -> Result<Vec<u8>, Failure> {
         let text = known.iter().find(|it| Digest::of(&it.0) == digest).ok_or_else(|| {
             Failure::usage(format!("the new host needs {what}, whose SHA-256 is {digest}")).hint(

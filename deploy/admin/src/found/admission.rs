@@ -5,8 +5,8 @@
 //!   the operator's configuration ─▶ pins and addresses of the founding ones, the sentinel and the actuator
 //! ```
 //!
-//! No key signs it: the newcomer compares its fingerprint with the operator. It gives no right, because every party takes
-//! the admission from the journal.
+//! The file is not signed. Instead, the newcomer compares the file's fingerprint with the operator. The file itself
+//! gives no rights, because every other party reads the admission from the journal.
 
 use minicbor::{Decode, Encode};
 use redlatch_base::exit::ExitCode;
@@ -33,7 +33,7 @@ pub(crate) struct AdmissionFileV1 {
     pub(crate) links: Vec<Bytes>,
     #[n(3)]
     pub(crate) admission: AdmissionV1,
-    /// Addresses of the parties without an admission.
+    /// Addresses of the parties that have no admission, such as the founding nodes. The roster has all other addresses.
     #[n(4)]
     pub(crate) addresses: Addresses,
     /// Pins of the same parties.
@@ -76,9 +76,12 @@ impl AdmissionFile {
         self.record.to_canonical()
     }
 
+    /// What the newcomer's host must know about the organism to write its configuration. `port_offset` is the number
+    /// that the newcomer adds to its usual ports.
     pub(crate) fn surroundings(&self, port_offset: u16) -> Surroundings<'_> {
         let record = &self.record;
         let admission = &self.record.admission;
+        // The admitted addresses include the offset, but `node_ports` must not.
         let port_of =
             |address: &Text| address.as_str().rsplit_once(':')?.1.parse::<u16>().ok()?.checked_sub(port_offset);
         Surroundings {

@@ -1,5 +1,8 @@
-//! Issues certificates: for a development organism, and for a production organism at its founding. Each certificate has
-//! one SAN URI, and is valid as client and server.
+//! The *authority* is an organism's certificate authority. This module creates it, and issues TLS certificates: for a
+//! development organism, and for a production organism at its founding.
+//!
+//! Each certificate names its party by one URI in the subject alternative names (SAN). It is valid for both client and
+//! server.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -78,8 +81,8 @@ impl Authority {
         Ok(leaf.spki)
     }
 
-    /// Issues a certificate for a public key. `validity` is its first and its last moment, in milliseconds since 1970.
-    /// Without it, the certificate does not expire.
+    /// Issues a certificate for a public key. `validity` is the start and the end of the certificate's validity, in
+    /// milliseconds since 1970. With `None`, the certificate does not expire.
     pub(crate) fn certify(
         &self,
         identity: &PeerIdentity,
@@ -95,7 +98,7 @@ impl Authority {
     }
 }
 
-/// A certificate that its own key signs, as PEM. Only an admission makes it count.
+/// A self-signed certificate, as PEM. Other parties accept it only if an admission names its key.
 pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64, u64)) -> Result<String, Failure> {
     let mut params = named_params_of(identity)?;
     set_validity(&mut params, validity);

@@ -1,4 +1,5 @@
-//! The bundle: what the root gives to every host of a new organism.
+//! The *bundle* is the one file that the root gives to every host of a new organism. `redlatch found sign` writes it,
+//! and `redlatch install` reads it.
 //!
 //! ```text
 //!   Envelope signed by the root ─▶ BundleV1 ─┬▶ genesis, signed by the same root
@@ -6,7 +7,7 @@
 //!                                            └▶ authority, and one certificate for each party
 //! ```
 //!
-//! It has no private key. A bundle is checked in the same way before it is written and after it is read.
+//! The bundle contains no private key. A bundle is checked in the same way before it is written and after it is read.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -84,22 +85,24 @@ impl Bundle {
         Ok(Bundle { envelope, record, genesis, plan })
     }
 
-    /// Digest of the whole file. Every party's agreement names it.
+    /// Digest of the whole file. Each party names this digest when it agrees to begin the journal.
     pub(crate) fn digest(&self) -> Digest {
         self.envelope.evidence_digest()
     }
 
-    /// A short text over the whole file, which two people compare by voice: 24 hexadecimal digits in groups of four.
+    /// A short form of the digest, which two people compare by voice: 24 hexadecimal digits in groups of four.
     pub(crate) fn fingerprint(&self) -> String {
         fingerprint(&self.digest())
     }
 }
 
-/// Compares the terms that both plan and genesis state. Others may depend on the release that built the genesis.
+/// Checks that the genesis matches the plan. Builds a genesis from the plan, and compares the values that the plan
+/// states.
+/// The other values are not compared, because they may depend on the release that built the genesis.
 fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     let root = genesis.kernel.pinned_external_root_key;
     let planned = genesis::of(plan, root, genesis.created_at, genesis.nonce)?;
-    let rule = |genesis: &GenesisV1| {
+    let evidence_rule = |genesis: &GenesisV1| {
         let runners = genesis.constitution.evidence_optional.clone().map(|rule| rule.runners);
         (genesis.kernel.evidence_rule_required, runners)
     };
@@ -108,7 +111,7 @@ fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
         ("name", planned.organism_name != genesis.organism_name),
         ("nodes, verifiers, sentinel or actuator", planned.roster != genesis.roster),
         ("subjects", planned.subjects != genesis.subjects),
-        ("evidence rule", rule(&planned) != rule(genesis)),
+        ("evidence rule", evidence_rule(&planned) != evidence_rule(genesis)),
         ("boot policy", plan.boot_policy() != BootPolicy::of(&genesis.kernel)),
         ("passkeys", planned.human_keys != genesis.human_keys),
         (

@@ -1,4 +1,5 @@
-//! The TLS certificates of the parties of a new organism. Every party has generated its private key on its own host.
+//! Issues and checks the TLS certificates of the parties of a new organism. Only public keys are needed here, because
+//! every party has generated its private key on its own host.
 
 use std::fmt::Display;
 
@@ -30,7 +31,7 @@ pub(super) fn identity(organism: OrganismId, party: &Enrolment) -> Result<PeerId
 /// The public TLS key of a party, as SubjectPublicKeyInfo in DER.
 ///
 /// # Errors
-/// [`Failure`] if the plan has no key for the party.
+/// [`Failure`] if the enrolment's key is not valid base64.
 pub(crate) fn public_key(party: &Enrolment) -> Result<Vec<u8>, Failure> {
     let key = BASE64_STANDARD.decode(party.tls_key.trim());
     key.map_err(|error| wrong(party, &error))
@@ -58,8 +59,8 @@ impl Authority {
         self.issue_at(world::now_unix_ms(), &identity, key, days)
     }
 
-    /// Issues a certificate that is valid for `days` from this time, and also one day before it, because the clocks of
-    /// hosts differ.
+    /// Issues a certificate that is valid for `days` from `now`. Its validity begins one day before `now`, because the
+    /// clocks of hosts differ.
     fn issue_at(&self, now: u64, identity: &PeerIdentity, key: &[u8], days: u32) -> Result<String, Failure> {
         let key = SubjectPublicKeyInfo::from_der(key).map_err(|error| {
             let text = format!("the public TLS key of {} is invalid: {error}", identity.short());
@@ -70,7 +71,7 @@ impl Authority {
     }
 }
 
-/// Issues a certificate for every party, ascending by party.
+/// Issues a certificate for every party. The result is sorted by role and name.
 ///
 /// # Errors
 /// [`Failure`] if a name or a key in the plan is invalid.
@@ -86,7 +87,7 @@ pub(crate) fn issue(authority: &Authority, genesis: &GenesisV1, plan: &Plan) -> 
     sorted(plan.parties.iter().map(issue))
 }
 
-/// The certificates, ascending by party.
+/// Collects the certificates, and sorts them by role and name. Returns the first failure, if there is one.
 pub(crate) fn sorted(
     certificates: impl Iterator<Item = Result<PartyCertificate, Failure>>,
 ) -> Result<Vec<PartyCertificate>, Failure> {

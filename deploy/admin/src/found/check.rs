@@ -1,7 +1,8 @@
 //! Checks a founding plan before the root signs it.
 //!
-//! A problem is a mistake after which the organism could never decide anything, or which the nodes would refuse. A
-//! warning is not: such an organism works, but one loss may stop it.
+//! The *plan*, `founding.toml`, lists the parties, passkeys and first rules of a new organism. A *problem* is a mistake
+//! that the nodes would refuse, or after which the organism could never decide anything. With a *warning* the organism
+//! works, but one loss may stop it. The *tolerances* say which single losses the organism survives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,8 @@ use super::enrolment::{Enrolment, PartyRole};
 use super::genesis;
 use super::plan::{Passkey, Plan};
 
-/// Approvals of verifiers that a decision needs, and their failure domains (the kernel's minimum).
+/// How many verifiers must approve a decision, and in how many failure domains they must be. This is the kernel's
+/// minimum.
 const VOTES_REQUIRED: usize = 3;
 const VERIFIERS: usize = 4;
 /// Longest validity of a certificate, in days.
@@ -46,11 +48,11 @@ pub(crate) fn problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Losses after which the organism needs help.
+/// One warning for each person who has only one passkey, and so could not approve after losing it.
 pub(crate) fn warnings(plan: &Plan) -> Vec<String> {
     let approvers = approvers(plan);
-    let single = approvers.iter().filter(|(_, keys)| **keys == 1);
-    single.map(|(person, _)| format!("person/{person} has one passkey; {SECOND_KEY}")).collect()
+    let with_one_passkey = approvers.iter().filter(|(_, keys)| **keys == 1);
+    with_one_passkey.map(|(person, _)| format!("person/{person} has one passkey; {SECOND_KEY}")).collect()
 }
 
 /// Wrong numbers of parties.
@@ -120,7 +122,7 @@ fn shared<K: Ord>(values: impl IntoIterator<Item = (K, String)>) -> Vec<(K, Vec<
     groups.into_iter().filter(|(_, it)| it.len() > 1).collect()
 }
 
-/// Names, keys and addresses that several parties have.
+/// Names, keys and addresses that several parties share, but must not.
 fn shared_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     let names = plan.parties.iter().map(|it| (it.name.as_str(), it.party()));
@@ -152,7 +154,8 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// What must change about two seats on one server. `None` if they may share it.
+/// Says what must change about two parties of the roster that have the same address. `None` if they may share that
+/// server.
 fn sharing_remedy(plan: &Plan, first: &Enrolment, second: &Enrolment) -> Option<&'static str> {
     let are_both = |roles: &[PartyRole]| roles.contains(&first.role) && roles.contains(&second.role);
     let must_be_apart = are_both(&[PartyRole::Node]) || are_both(&[PartyRole::Sentinel, PartyRole::Actuator]);
@@ -167,7 +170,7 @@ fn sharing_remedy(plan: &Plan, first: &Enrolment, second: &Enrolment) -> Option<
     }
 }
 
-/// Lists of builds that a party would not start with.
+/// Mistakes in the lists of allowed builds, such as a list with which a party would not start.
 fn build_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for (role, builds) in &plan.builds {
@@ -203,7 +206,7 @@ fn build_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Wrong names, classes and numbers of the organism itself.
+/// Mistakes in the organism's name, the repositories' names, the passkey classes and the validity of certificates.
 fn term_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     if let Err(error) = Name::new(&plan.organism) {
@@ -234,7 +237,8 @@ fn term_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Rules that match nothing, or with which the sentinel would stop every landing or every repair of the organism.
+/// Mistakes in the sentinel's rules, which have the form `REALM:PREFIX`. A rule may match nothing, or the rules may
+/// make the sentinel stop every landing, or every repair of the organism.
 fn sentinel_problems(plan: &Plan) -> Vec<String> {
     let allowed = &plan.sentinel.allowed;
     let forbidden = &plan.sentinel.forbidden;
@@ -245,6 +249,7 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
     for rule in allowed.iter().chain(forbidden) {
         problems.extend(realms.flaw(rule).map(|it| format!("the sentinel's rule {it}")));
         let parts = rule.split_once(':');
+        // Only an allowing rule may use the wildcard for all repositories that persons add later.
         let is_for_added = rule.starts_with(EVERY_ADDED) && !forbidden.contains(rule);
         let is_readable =
             parts.is_some_and(|(realm, prefix)| (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty());
@@ -272,7 +277,7 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Relying parties without an origin that a browser would send.
+/// Relying parties that have no origin, or an origin that a browser would never send for them.
 fn site_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for (site, origins) in &plan.relying_parties {
@@ -299,6 +304,7 @@ fn passkey_problems(plan: &Plan) -> Vec<String> {
             problems.push(format!("{} {obstacle}", shown(passkey)));
         }
     }
+    // Two records are the same passkey if they share the credential id or the public key.
     let keys = plan.passkeys.iter().filter_map(|it| Some((it.key()?, shown(it))));
     let (ids, public_keys): (Vec<_>, Vec<_>) =
         keys.map(|(key, name)| ((key.credential_id.0, name.clone()), (key.public_key.0, name))).unzip();
@@ -315,7 +321,7 @@ fn shown(passkey: &Passkey) -> String {
     format!("the passkey {:?} of person/{}", passkey.device, passkey.person)
 }
 
-/// Why a passkey cannot approve, and what to do. `None` if it can.
+/// Says why a passkey cannot approve, and what to do about that. `None` if the passkey can approve.
 fn obstacle(plan: &Plan, passkey: &Passkey) -> Option<String> {
     let person = &passkey.person;
     let again = format!("create it again with redlatch console enrol --person {person}");
@@ -364,7 +370,7 @@ fn approvers(plan: &Plan) -> BTreeMap<&str, usize> {
     approvers
 }
 
-/// Persons without a voice, and a number of approvals that the persons cannot reach.
+/// Persons without a usable passkey, and a required number of approvals that the persons cannot reach.
 fn approval_problems(plan: &Plan) -> Vec<String> {
     let approvers = approvers(plan);
     let mut problems = Vec::new();
@@ -377,6 +383,7 @@ fn approval_problems(plan: &Plan) -> Vec<String> {
         }
     }
     let approvals = plan.approvals;
+    // If a person proposes, that person cannot approve.
     let reachable = approvers.len().saturating_sub(1).min(APPROVALS_PER_INTENT_MAX) as u64;
     if approvals == 0 {
         problems.push("approvals is 0: at least one person must approve".to_owned());
@@ -389,16 +396,16 @@ fn approval_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Which single host, failure domain and person may be missing.
+/// Which hosts, failure domains and persons may be missing, one at a time, and which are needed for every decision.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Tolerances {
-    /// The parties with hosts of their own.
+    /// The nodes, verifiers, sentinel and actuator.
     pub(crate) hosts: Missing,
     pub(crate) domains: Missing,
     pub(crate) persons: Missing,
 }
 
-/// Finds out without which single host, failure domain and person the others can still decide.
+/// Tests for each host, failure domain and person whether the organism can still decide without it.
 pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
     let seats: Vec<&Enrolment> = plan.parties.iter().filter(|it| it.role.has_seat()).collect();
     let decides_without = |is_absent: &dyn Fn(&Enrolment) -> bool| {
@@ -407,7 +414,7 @@ pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
     };
     let domains: BTreeSet<String> = seats.iter().map(|it| it.domain.clone()).collect();
     let approvers = approvers(plan);
-    // One of the others proposes, and does not approve.
+    // Assume that one of the remaining persons proposes, and so cannot approve.
     let persons_decide_without = |name: &str| {
         let others = approvers.len() - usize::from(approvers.contains_key(name));
         others.saturating_sub(1) as u64 >= plan.approvals.max(1)

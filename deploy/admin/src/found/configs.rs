@@ -1,4 +1,8 @@
-//! The configuration of each process, from addresses, files and pins.
+//! Renders the configuration files of one party, for `redlatch install` and for a development organism.
+//!
+//! There are two inputs. `Surroundings` is what the party must know about its organism, such as addresses and pins.
+//! `HostSettings` is what the host's administrator chooses. A *seat* is a node, a verifier, the sentinel or the
+//! actuator.
 //!
 //! ```text
 //!   init --dev: free loopback ports, one folder ─┐
@@ -46,7 +50,7 @@ pub(crate) type Pins = BTreeMap<String, Vec<String>>;
 impl Addresses {
     /// The addresses of a production organism: the enrolled hosts, with the ports of docs/operate/deployment.md.
     fn of_plan(plan: &Plan) -> Addresses {
-        let only = |role, port| {
+        let only_address = |role, port| {
             let addresses = seat_addresses(plan, role, port);
             addresses.into_values().next().unwrap_or_default()
         };
@@ -54,9 +58,9 @@ impl Addresses {
             peers: seat_addresses(plan, PartyRole::Node, port::NODE_PEERS),
             nodes: seat_addresses(plan, PartyRole::Node, port::NODE_CLIENTS),
             verifiers: seat_addresses(plan, PartyRole::Verifier, port::VERIFIER),
-            sentinel: only(PartyRole::Sentinel, port::SENTINEL),
-            red_line: only(PartyRole::Actuator, port::RED_LINE),
-            hold_line: only(PartyRole::Actuator, port::HOLD_LINE),
+            sentinel: only_address(PartyRole::Sentinel, port::SENTINEL),
+            red_line: only_address(PartyRole::Actuator, port::RED_LINE),
+            hold_line: only_address(PartyRole::Actuator, port::HOLD_LINE),
         }
     }
 }
@@ -171,9 +175,10 @@ pub(crate) struct HostSettings {
     pub(crate) data: PathBuf,
     /// The address on which a seat accepts calls from other hosts.
     pub(crate) listen: IpAddr,
-    /// The repositories that a verifier judges, or the one that a gate protects. Without any, the organism's first one.
+    /// The repositories that a verifier judges, or the one that a gate protects. If the list is empty, the
+    /// organism's first repository is used.
     pub repositories: Vec<Repository>,
-    /// Where a verifier fetches added repositories.
+    /// The git hosts from which a verifier fetches the repositories that persons add later.
     pub(crate) git_hosts: Vec<GitHost>,
     /// The address for diagnostics, if it is not the usual one.
     pub(crate) diagnostics: Option<SocketAddr>,
@@ -185,12 +190,13 @@ pub(crate) struct HostSettings {
     pub(crate) authenticator: PathBuf,
     /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
     pub(crate) runner: Option<(PathBuf, runner::Sandbox)>,
-    /// Makes an agent a worker or reviewer.
+    /// If set, the agent runs this provider as a worker or reviewer.
     pub(crate) provider: Option<Provider>,
 }
 
 impl HostSettings {
-    /// The addresses on which the process accepts calls.
+    /// The addresses on which the process accepts calls. They have the host's `ports` if there are exactly `N`, and
+    /// otherwise the usual ports.
     fn listeners<const N: usize>(&self, usual_ports: [u16; N]) -> [SocketAddr; N] {
         let ports = <[u16; N]>::try_from(self.ports.as_slice()).unwrap_or(usual_ports);
         ports.map(|port| SocketAddr::new(self.listen, port))
@@ -211,11 +217,12 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) sentinel_rules: SentinelRules,
     /// The founding plan. `None` for an admitted party, and in a development organism.
     pub(crate) plan: Option<&'a Plan>,
-    /// Number of an admitted node, or how many gates there were before an admitted gate.
+    /// For an admitted node, its node id. For an admitted gate, the count of older gates, which is added to its
+    /// diagnostics port. Otherwise 0.
     pub(crate) number: u64,
     /// The ports of a node, without its offset: for other nodes, and for clients.
     pub(crate) node_ports: [u16; 2],
-    /// The port of a gate that is an effector.
+    /// If the party is an effector, the port on which it accepts calls.
     pub(crate) effector_port: Option<u16>,
 }
 
@@ -259,7 +266,8 @@ pub(crate) fn print(
 ) -> Result<Vec<(&'static str, String)>, Failure> {
     let mut rendered = render(party, files(party, surroundings, host), surroundings, host)?;
     let may_serve_pages = matches!(party.role, PartyRole::Agent | PartyRole::Operator | PartyRole::Person);
-    // The shared page of an earlier founding must still start after a renewal.
+    // `pages.toml` makes `console watch` demand a token and TLS. An organism that was founded at an earlier feature
+    // level does not get the file, because its unprotected page must still start after a renewal.
     if may_serve_pages && surroundings.genesis.feature_level >= TEAM_LEVEL {
         rendered.push((PAGES_FILE, config::print(&PagesConfig { protect: true })?));
     }
@@ -324,7 +332,7 @@ fn print_gate(
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
     let text = config::print(&client)?;
-    // Several gates may share a host.
+    // Each gate gets another diagnostics port, because several gates may share a host.
     let port = port::GATE_DIAGNOSTICS.saturating_add(surroundings.number.try_into().unwrap_or(0));
     let gate = gate(client, candidates(surroundings, host)?.repository, host.diagnostics_or(port));
     let mut printed = vec![("client.toml", text), ("gate.toml", config::print(&gate)?)];
@@ -349,7 +357,7 @@ struct BrainToml {
 }
 
 fn print_brain(files: ProcessFiles, surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
-    // This refuses an unknown repository.
+    // Called only to refuse a repository that the organism does not have.
     candidates(surroundings, host)?;
     let [clients] = host.listeners([port::BRAIN]);
     let diagnostics = host.diagnostics_or(port::BRAIN_DIAGNOSTICS);
@@ -364,14 +372,14 @@ fn print_brain(files: ProcessFiles, surroundings: &Surroundings<'_>, host: &Host
     })?)
 }
 
-/// Path or URL of each repository for which the host has one.
+/// The path or URL of each of the host's repositories, by name. Leaves out the repositories without a source.
 fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
     let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
     let address = |it: &Repository| RepositoryAddress(it.source.display().to_string());
     known.map(|it| (it.name.clone(), address(it))).collect()
 }
 
-/// The files of a runner or an agent: for the tool, and for the service if the host has one.
+/// The files of a runner or an agent: `client.toml` for the tool, and `runner.toml` if the party runs a service.
 fn print_runner(
     party: &Enrolment,
     client: ClientConfig,
@@ -421,7 +429,8 @@ pub(super) fn pins<'a>(parties: impl Iterator<Item = &'a Enrolment>) -> Result<P
     seats.map(pin).collect()
 }
 
-/// The list of allowed builds, for processes that read one. `None` if every build may run.
+/// The content of `builds.txt`, the list of allowed builds. `None` if every build may run, and for all roles except
+/// sentinel and actuator, because only these two read that file.
 pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
     match role {
         PartyRole::Sentinel | PartyRole::Actuator => genesis::builds(plan, role),
@@ -429,7 +438,8 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
     }
 }
 
-/// The repositories that a verifier judges. A gate protects the first one.
+/// The repositories that the host has chosen. A verifier judges all of them, and a gate protects the first one. Fails
+/// if the organism does not have one of them.
 fn candidates(surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
     let known = surroundings.repositories;
     let mut chosen = host.repositories.iter();
@@ -480,7 +490,7 @@ pub(crate) fn with_settings(printed: String, settings: &toml::Table) -> Result<S
     Ok(with_checksum(&config::print(&all)?))
 }
 
-/// Whether a person has changed or written this configuration file.
+/// Whether a person has changed or written this configuration file: its checksum is missing, or does not match.
 pub(crate) fn is_edited(file: &[u8]) -> bool {
     let text = std::str::from_utf8(file).unwrap_or_default();
     let parts = text.strip_prefix(HEADER).and_then(|rest| rest.split_once('\n'));

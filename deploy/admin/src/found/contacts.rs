@@ -1,4 +1,7 @@
-//! The addresses and pins that a newcomer gets: those of the operator's configuration, corrected by the roster.
+//! Collects the addresses and pins that a new party needs to call the *seats*: nodes, verifiers, sentinel and actuator.
+//!
+//! A founding seat has no admission, so its address and pin come from the operator's configuration. A seat that has
+//! joined later has an admission in the roster, which gives both.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +12,11 @@ use super::act_file::admissions;
 use super::configs::{Addresses, Pins};
 use super::enrolment::PartyRole;
 
-/// Addresses of sentinel, actuator and the seats without an admission, as far as a party with this role calls them.
+/// The addresses of the sentinel, the actuator's hold line, and the nodes and verifiers that have no admission. The
+/// verifiers are included only if a party with this role calls them.
 ///
 /// # Errors
-/// [`Failure`] if the configuration lacks one.
+/// [`Failure`] if the configuration lacks the address of such a node or verifier.
 pub(crate) fn addresses(config: &ClientConfig, roster: &RosterV1, role: PartyRole) -> Result<Addresses, Failure> {
     let nodes = roster.nodes.iter().filter(|it| it.admission_optional.is_none()).map(|it| it.name.as_str());
     let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
@@ -46,7 +50,8 @@ pub(crate) fn all_addresses(config: &ClientConfig, roster: &RosterV1) -> Result<
     Ok(all)
 }
 
-/// The configured pins. A replaced party has its new key.
+/// The pins of the configuration, without the parties that have left. If a pinned party has an admission, as after a
+/// replacement, the admitted key replaces the configured pin.
 pub(crate) fn pins(config: &ClientConfig, roster: &RosterV1, has_left: impl Fn(&str) -> bool) -> Pins {
     let mut pins = config.tls.pins.clone();
     pins.retain(|party, _| party.split_once('/').is_none_or(|(_, name)| !has_left(name)));
@@ -70,7 +75,8 @@ pub(crate) fn pick<'a>(
     names.map(entry).collect()
 }
 
-/// In production a node serves other nodes, and the actuator the sentinel, one port below their other callers.
+/// The same address with the next lower port. In production, a node's port for other nodes is one below its port for
+/// clients. Likewise, the actuator's RED line is one below its hold line.
 fn port_below(for_clients: &str) -> Option<String> {
     let (host, port) = for_clients.rsplit_once(':')?;
     Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_sub(1)?))

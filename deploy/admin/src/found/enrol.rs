@@ -4,6 +4,9 @@
 //!   keys/party ─▶ keys/*.key ─▶ tls/tls.key ─▶ NAME.enrol (public) ─▶ redlatch found plan
 //! ```
 //!
+//! `NAME.enrol` is the party's *enrolment*: its role, name and public keys. Nodes, verifiers, sentinel and actuator
+//! are *seats*, whose enrolment also has an address, a failure domain and a build. All other parties are *subjects*.
+//!
 //! An existing key is never replaced. So an interrupted command can be repeated, and continues with the same keys.
 
 use std::net::IpAddr;
@@ -67,7 +70,7 @@ pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
     enrol_with_token(request, None)
 }
 
-/// Like [`enrol`]. With a token, the signing keys are generated there.
+/// Like [`enrol`]. If a PKCS #11 token is given, the signing keys are generated in that token.
 ///
 /// # Errors
 /// As [`enrol`], or if the token fails.
@@ -106,7 +109,7 @@ pub fn enrol_with_ports(
         )))
 }
 
-/// Enrols a party of a development organism. A seat is a failure domain of its own.
+/// Enrols a party of a development organism. Each seat gets a failure domain of its own, with the seat's name.
 ///
 /// # Errors
 /// As `redlatch enrol`.
@@ -124,7 +127,8 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
     Ok(enrolment)
 }
 
-/// Creates what is missing. Returns the enrolment and its file.
+/// Creates the party's folders, keys and public file, as far as they are missing. Returns the enrolment and the path of
+/// its file.
 fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Result<(Enrolment, PathBuf), Failure> {
     let role = arguments.role;
     let system = System::local();
@@ -140,7 +144,8 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Resu
         && let Ok(folder) = std::path::absolute(folder)
         && let Some(owner) = system.unit_folders(role, &folder).and_then(|(home, _)| system.owner(&folder, &home))
     {
-        // Root creates no key in the folder of a service.
+        // The folder belongs to the account of a gate's service, and root must create no key there. So that account
+        // runs `redlatch enrol`, unless the enrolment exists and no certificate request is wanted.
         if arguments.request.is_some() || !enrolment::read(&file).is_ok_and(|it| it.party() == enrolment.party()) {
             let mut command = owner.command(sibling_program("redlatch"));
             command.arg("enrol").args(arguments.request.map(|it| format!("--request={it}")));
@@ -167,7 +172,8 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Resu
     Ok((enrolment, file))
 }
 
-/// Refuses the folder of an instance whose unit could not run this party.
+/// A folder `ROLE@NAME` belongs to an *instance*: a party that shares its server, and has a systemd unit of its own.
+/// Refuses such a folder if its unit could not run this party.
 fn check_instance(folder: &Path, role: PartyRole) -> Result<(), Failure> {
     let checked = match Instance::of(folder) {
         Some(it) if it.role != role.to_string() => Err(format!("{} is for the role {}", folder.display(), it.role)),
@@ -238,7 +244,8 @@ fn program(role: PartyRole) -> Result<PathBuf, Failure> {
     })
 }
 
-/// Takes the folder for one party. Its key files have the same names for every party, so two parties would share them.
+/// Reserves the folder for `party` by writing that name into `file`. Fails if another party has reserved the folder.
+/// Key files have the same names for every party, so two parties in one folder would share their keys.
 fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
     match file::create_file(file, party.as_bytes(), Access::Private) {
         Err(FileError::Exists { .. }) => {}
@@ -322,7 +329,7 @@ pub(super) fn tls_key(path: &Path) -> Result<KeyPair, Failure> {
     })
 }
 
-/// Writes the public file. An existing file must say the same.
+/// Writes the public file. If the file exists, only checks that it holds the same enrolment.
 fn write(path: &Path, enrolment: &Enrolment) -> Result<(), Failure> {
     let text = enrolment::print(enrolment)?;
     match file::create_file(path, text.as_bytes(), Access::Public) {

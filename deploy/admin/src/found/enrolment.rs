@@ -1,4 +1,7 @@
-//! The public file of one party: `NAME.enrol`. `redlatch enrol` writes it on the host that has the private keys.
+//! The *enrolment*, `NAME.enrol`, is the public file of one party: its role, name and public keys. `redlatch enrol`
+//! writes it on the host that has the private keys. `redlatch found plan` and `redlatch admit` read it.
+//!
+//! A party is either a *seat* of the roster (node, verifier, sentinel, actuator), or a *subject*, which is a client.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,10 +28,10 @@ const RESERVED_NAMES: [&str; 3] = ["journal", "owner", "root"];
 /// The beginning of every uncompressed P-256 key in DER (RFC 5480). The 64 bytes of the point follow.
 const P256_KEY_START: &str = "3059301306072a8648ce3d020106082a8648ce3d03010703420004";
 const P256_KEY_BYTES: usize = 91;
-/// Lengths of a domain, and of one of its labels (RFC 1035 §2.3.4).
+/// The maximum lengths of a host name, and of one of its labels (RFC 1035 §2.3.4).
 const DOMAIN_LEN_MAX: usize = 253;
 const LABEL_LEN_MAX: usize = 63;
-/// With these offsets, no port of one role is a port of another.
+/// The offsets that a party may add to its usual ports. With any of them, the ports of different roles stay different.
 const PORT_OFFSETS: [u16; 5] = [0, 10, 20, 30, 40];
 
 /// What a party does in the organism.
@@ -84,7 +87,7 @@ impl PartyRole {
         }
     }
 
-    /// The signing keys of the party, by purpose. `NAME.key` is the file of each private key.
+    /// The signing keys of the party, by purpose. Each private key is in the file `PURPOSE.key`.
     pub(crate) fn key_names(self) -> &'static [&'static str] {
         match self {
             PartyRole::Node => &["log", "cosigner", "record"],
@@ -127,7 +130,8 @@ pub(crate) struct Enrolment {
     /// What a seat shares with others that may fail together, for example a data centre. Empty for subjects.
     #[serde(default)]
     pub(crate) domain: String,
-    /// What a seat or a runner adds to its usual ports. An earlier enrolment lacks this key, and keeps its fingerprint.
+    /// What a seat or a runner adds to its usual ports. The key is left out if it is 0, so that an enrolment from an
+    /// earlier release keeps its fingerprint.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) port_offset: u16,
     /// SHA-256 of the program that a seat runs, hexadecimal. Empty for subjects.
@@ -182,7 +186,7 @@ impl Enrolment {
         })
     }
 
-    /// The port that this party has in place of the usual one.
+    /// The usual port plus this party's offset.
     pub(crate) fn port(&self, usual: u16) -> u16 {
         usual.saturating_add(self.port_offset)
     }
@@ -197,7 +201,7 @@ impl Enrolment {
         Ok(())
     }
 
-    /// A short text over the whole content, which two people compare by voice: 24 hexadecimal digits in groups of four.
+    /// A short digest of the whole content, which two people compare by voice: 24 hexadecimal digits in groups of four.
     pub(crate) fn fingerprint(&self) -> String {
         records::fingerprint(&Digest::of(&self.to_json()))
     }
@@ -207,7 +211,8 @@ impl Enrolment {
         serde_json::to_vec(self).expect("texts and numbers are JSON")
     }
 
-    /// Accepts capitals and blanks where they have no meaning.
+    /// Removes differences that have no meaning: capitals and blanks in the keys and the build, and capitals in the
+    /// address.
     pub(super) fn normalize(&mut self) {
         for digits in self.keys.values_mut().chain([&mut self.build]) {
             if let Some(plain) = text::pasted_id(digits) {
@@ -225,8 +230,8 @@ impl Enrolment {
             Name::new(&self.domain).map_err(|error| Mistake::of("domain")(format!("the failure domain {error}")))?;
             self.build.parse::<Digest>().map_err(|error| Mistake::of("build")(error.to_string()))?;
         } else {
-            let of_seats = [("address", &self.address), ("domain", &self.domain), ("build", &self.build)];
-            if let Some((field, _)) = of_seats.iter().find(|(_, value)| !value.is_empty()) {
+            let seat_fields = [("address", &self.address), ("domain", &self.domain), ("build", &self.build)];
+            if let Some((field, _)) = seat_fields.iter().find(|(_, value)| !value.is_empty()) {
                 let text = format!("the role {} has none: delete this line", self.role);
                 return Err(Mistake::of(field)(text));
             }
@@ -268,7 +273,7 @@ pub(crate) struct Mistake {
 }
 
 impl Mistake {
-    /// Makes mistakes in one field out of texts.
+    /// Returns a function that turns an error text into a `Mistake` in this field, for use with `map_err`.
     fn of(field: &str) -> impl FnOnce(String) -> Mistake {
         let field = field.to_owned();
         move |text| Mistake { field, text }
@@ -323,7 +328,8 @@ fn is_in_brackets(address: &str) -> bool {
     parsed.is_some_and(|it| !it.is_unspecified())
 }
 
-/// Whether `name` is a domain in lower case. A name that ends in a number would be a wrong IP address.
+/// Whether `name` is a domain in lower case. Its last label must not be a number, because such a name is a mistyped IP
+/// address.
 fn is_host_name(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=LABEL_LEN_MAX).contains(&label.len())
@@ -384,7 +390,8 @@ struct Versioned {
     version: u32,
 }
 
-/// Parses TOML of one version. Another version is reported first, because its other keys may be unknown too.
+/// Parses a TOML file that must have this `version`. The version is checked first, because a file of another version
+/// may have unknown keys, and an error about those would hide the real cause.
 pub(super) fn from_toml<T: DeserializeOwned>(text: &str, version: u32) -> Result<T, String> {
     if let Ok(found) = toml::from_str::<Versioned>(text)
         && found.version != version

@@ -4,6 +4,9 @@
 //!   NAME.enrol, PASSKEY.key ─▶ told apart by content ─▶ safe defaults ─▶ founding.toml ─▶ people edit it
 //!                                                                          └─▶ problems, and what may be missing
 //! ```
+//!
+//! The *plan*, `founding.toml`, describes the new organism, and the root signs it with `redlatch found sign`. The
+//! answer lists the plan's problems, and says which hosts or persons the organism could lose and still decide.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -56,7 +59,8 @@ pub struct Gather {
     pub force: bool,
 }
 
-/// Writes the plan, also if it has problems. The answer lists them. The plan refuses unlisted builds.
+/// Writes the plan, even if it has problems. The answer lists these problems. The plan gets the default boot policy,
+/// which refuses every build that is not listed.
 ///
 /// # Errors
 /// [`Failure`] if a file is neither an enrolment nor a passkey, or if an edited plan would be lost.
@@ -108,6 +112,7 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     Ok(Plan { evidence_rule: arguments.evidence_rule.then_some(EvidenceRule { runners }), ..plan })
 }
 
+/// The runners that an evidence rule gets by default.
 fn first_runners(plan: &Plan) -> Vec<String> {
     plan.of_role(PartyRole::Runner).take(RUN_PARTIES_MAX).map(|it| it.name.clone()).collect()
 }
@@ -119,7 +124,7 @@ pub(crate) enum Public {
     Passkey(Box<HumanKeyV1>),
 }
 
-/// Reads a public file. Its content says what it is, because passkeys and private keys have the same ending.
+/// Reads a public file. Its kind is recognised by its content, because passkeys and private keys both end in `.key`.
 pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
     let bytes = file::read_file(path)?;
     if let Ok(key) = HumanKeyV1::from_canonical(&bytes) {
@@ -139,7 +144,7 @@ pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
     Ok(Public::Enrolment(Box::new(enrolment::read(path)?)))
 }
 
-/// A plan with safe defaults: persons decide everything, no subject has a grant, and only listed builds work.
+/// A plan with safe defaults: persons decide everything, no subject has a grant, and only listed builds may run.
 pub(super) fn draft(
     organism: &str,
     mut repositories: Vec<String>,
@@ -184,20 +189,20 @@ fn relying_parties(keys: &[HumanKeyV1]) -> BTreeMap<String, Vec<String>> {
     sites.map(Text::as_str).map(|site| (site.to_owned(), vec![with_origin(site)])).collect()
 }
 
-/// The programs that the hosts have now, by role.
+/// The builds that the enrolments of nodes, verifiers, sentinel and actuator name, by role.
 fn builds(parties: &[Enrolment]) -> BTreeMap<String, Vec<String>> {
     let mut builds: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for party in parties.iter().filter(|it| it.role.has_seat()) {
-        let of_role = builds.entry(party.role.to_string()).or_default();
-        if !of_role.contains(&party.build) {
-            of_role.push(party.build.clone());
+        let role_builds = builds.entry(party.role.to_string()).or_default();
+        if !role_builds.contains(&party.build) {
+            role_builds.push(party.build.clone());
         }
     }
     builds.values_mut().for_each(|it| it.sort());
     builds
 }
 
-/// Writes the plan. An edited plan is only replaced if the user says so.
+/// Writes the plan. An existing plan that was edited is replaced only with `force`.
 fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
     let text = plan::print(plan)?;
     let exists = path.try_exists().unwrap_or(true);
@@ -211,7 +216,10 @@ fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
     Ok(file::replace_file(path, text.as_bytes(), Access::Public)?)
 }
 
-/// Whether this tool would write the same plan again from the parties and passkeys in it, and `next` keeps its choices.
+/// Whether the plan at `path` can be replaced by `next` without losing a person's choice. Two things must hold.
+/// Drafting a plan again from the old plan's parties and passkeys must give the same bytes, which shows that it was not
+/// edited.
+/// And `next` must keep the old plan's evidence rule, and its boot policy if that is `alarm`.
 fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let found = file::read_file(path)?;
     let Ok(old) = plan::read(path) else {

@@ -1,9 +1,11 @@
-//! The genesis of a production organism, from the founding plan.
+//! Builds the genesis of a production organism from the founding plan, for `redlatch found sign`.
 //!
-//! It starts in HUMAN_GATED at epoch 1 and has no grants. The roster pins what the processes compute about themselves:
-//! the digest of the list of allowed builds, and the digest of the rules that `redlatch install` writes.
+//! The organism starts in HUMAN_GATED at epoch 1 and has no grants. Its roster pins two digests for the verifiers, the
+//! sentinel and the actuator: that of the list of allowed builds, and that of the rules that `redlatch install` writes.
+//! The processes compute these digests about themselves, so this module must compute them in the same way.
 //!
-//! A development organism has other terms, but uses the same code for its seats, its signature and its trust policy.
+//! A development organism has other first rules. But it uses the same code for the entries of its roster, for the
+//! root's signature and for its trust policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -31,13 +33,13 @@ use super::configs::stops::signals;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 
-/// Builds the genesis. The caller signs it with the key of `root`.
+/// Builds the genesis. The caller then signs it with the private key that belongs to `root`.
 ///
 /// # Errors
 /// [`Failure`] if the plan has a value that no record can hold, or not exactly one sentinel and one actuator.
 pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<GenesisV1, Failure> {
     let relying_parties = relying_parties(plan)?;
-    let first = relying_parties.first().map(|it| it.rp_id.clone());
+    let first_site = relying_parties.first().map(|it| it.rp_id.clone());
     let terms = Terms {
         organism_name: parsed("organism", &plan.organism)?,
         kind: OrganismKind::Production,
@@ -49,8 +51,8 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         human_keys: plan.passkeys.iter().map(human_key).collect::<Result<_, _>>()?,
         human_attestation_classes: passkey_classes(plan)?,
         human_approvals_required: plan.approvals,
-        webauthn_rp_id: first.ok_or_else(|| wrong("relying_parties", &"no site is named"))?,
-        // Every passkey names its relying party, which is in the list below.
+        webauthn_rp_id: first_site.ok_or_else(|| wrong("relying_parties", &"no site is named"))?,
+        // No default origins are needed: every passkey names its relying party, and `relying_parties` has its origins.
         webauthn_origins: Vec::new(),
         relying_parties,
         objectives: Vec::new(),
@@ -74,7 +76,7 @@ pub(super) fn sign(genesis: &GenesisV1, root: &SigningKey) -> Result<Envelope, F
     Ok(sealed)
 }
 
-/// Applies a signed genesis to an empty state, as the nodes will.
+/// Tests whether the nodes would accept a signed genesis, by applying it to an empty state.
 ///
 /// # Errors
 /// [`Failure`] with the reason for which the nodes would refuse it.
@@ -145,7 +147,7 @@ pub(crate) fn sentinel_policy(rules: &SentinelRules) -> Result<String, Failure> 
     Ok(config::print(&policy)?)
 }
 
-/// The digest of a party without rules.
+/// The policy digest of a party that has no rules.
 fn no_policy() -> Result<Digest, Failure> {
     Ok(pins::policy_digest(&BTreeMap::<String, String>::new())?)
 }
@@ -200,6 +202,7 @@ pub(super) fn verifier(
     })
 }
 
+/// The roster's entry for the sentinel or the actuator.
 fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedParty, Failure> {
     let mut parties = plan.of_role(role);
     let (Some(party), None) = (parties.next(), parties.next()) else {
@@ -208,7 +211,8 @@ fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedP
     Ok(PinnedParty::new(name(party)?, key(party, "signing")?, builds_digest(plan, role), policy_digest))
 }
 
-/// All parties without a seat. Each acts on the repositories. Persons and operators also act on the organism.
+/// The records of all parties that are not in the roster. Each may act in all repositories of the plan. Persons and
+/// operators may also act on the organism itself.
 fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failure> {
     let repositories = plan.repositories.iter();
     let repositories = repositories.map(|it| parsed::<Name>("repositories", it));
@@ -245,8 +249,8 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
 /// # Errors
 /// [`Failure`] if the record cannot be read, or belongs to another person.
 pub(crate) fn human_key(passkey: &Passkey) -> Result<HumanKeyV1, Failure> {
-    let own = passkey.key().filter(|it| it.subject_id.as_str() == passkey.person);
-    own.ok_or_else(|| {
+    let record = passkey.key().filter(|it| it.subject_id.as_str() == passkey.person);
+    record.ok_or_else(|| {
         let place = format!("passkey {} of {}", passkey.device, passkey.person);
         wrong(&place, &"it is not the record of a passkey of this person")
     })

@@ -14,8 +14,8 @@
 //! The keys of all parties are on one disk. So the origin of this organism begins with `redlatch-dev`, and production
 //! policies reject its receipts. The command never changes a folder that is not empty.
 //!
-//! The code of `enrol`, `found sign` and `install` makes the keys, certificates and configurations. This module chooses
-//! only the parties, the terms, the paths and the ports.
+//! The keys, certificates and configurations come from the same code as in `enrol`, `found sign` and `install`. This
+//! module only chooses the parties, the first rules, the paths and the ports.
 
 pub mod certificates;
 pub mod configs;
@@ -49,7 +49,8 @@ pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its 
 /// Creates a development organism.
 ///
 /// # Errors
-/// [`Failure`]. Existing files are never changed.
+/// [`Failure`] if the folder is not empty, if the options are invalid, or if a file cannot be written. Existing files
+/// are never changed.
 pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
     if !is_empty(folder)? {
         let text = format!("{} is not empty", folder.display());
@@ -69,31 +70,32 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
     let authority = Authority::create(&folder.join("authority"))?;
     let root = create_key(&folder.join("authority/root.key"), &mut world::rng())?;
     let parties = keys.for_genesis(shape, root.public_key())?;
-    let mut made = if shape.for_benchmarks {
+    let mut new_genesis = if shape.for_benchmarks {
         genesis_for_benchmarks(parties)
     } else {
         genesis_with(parties, shape.checks.clone(), shape.protections.clone())
     };
-    remove_grants_of_reviewers(&mut made, shape);
+    remove_grants_of_reviewers(&mut new_genesis, shape);
     let hint =
         format!("delete {}, and check each --person-key: it must be new and made for localhost", folder.display());
-    let sealed = genesis::sign(&made, &root).map_err(|failure| failure.hint(hint))?;
+    let sealed = genesis::sign(&new_genesis, &root).map_err(|failure| failure.hint(hint))?;
     write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
-    let policy = genesis::policy(&made)?;
+    let policy = genesis::policy(&new_genesis)?;
     write_public(&folder.join("trust-policy.txt"), policy.to_string().as_bytes())?;
     write_public(&folder.join("DEVELOPMENT"), NOTICE.as_bytes())?;
-    let organism = made.organism_id();
+    let organism = new_genesis.organism_id();
     for party in keys.parties() {
         party.certify(&authority, &identity(organism, party.enrolment.role, &party.enrolment.name)?)?;
     }
-    configs::write(&folder, &made, &keys, shape)?;
+    configs::write(&folder, &new_genesis, &keys, shape)?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
-    Ok(made)
+    Ok(new_genesis)
 }
 
-/// Every agent of a development genesis has a grant, but a reviewer lands nothing.
+/// Removes the reviewers' grants. A development genesis gives every agent a grant, and a reviewer is enrolled as an
+/// agent, but it never lands anything.
 fn remove_grants_of_reviewers(genesis: &mut GenesisV1, shape: &Shape) {
     genesis.grants.retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
     if let Some(activation) = genesis.activations.last_mut() {

@@ -5,11 +5,12 @@
 //!   NAME.enrol, keys/, tls/tls.key ─┴▶ .install/ (all files, checked) ─▶ renamed into the folder, `bundle` last
 //! ```
 //!
-//! An admission, or an act that replaces the party, takes the place of the bundle. A later admission renews the
-//! certificate.
+//! The command installs a *public file*. At the founding, that is the bundle. A party that joins later gets an
+//! admission instead, and a party that replaces a lost one gets the root's act. A *renewal* is a new admission for a
+//! party that is already installed, and renews its certificate.
 //!
-//! A command that was cut off leaves no file `bundle`, so a repeat writes everything again. A repeat of an installed
-//! bundle writes only what is missing.
+//! An interrupted command leaves no file `bundle`, so running it again writes everything again. A *repeat*, which is a
+//! run with exactly the file that is already installed, writes only what is missing or what the options change.
 
 mod allow;
 pub(crate) mod options;
@@ -68,8 +69,8 @@ pub struct Installed {
     pub problem: Option<Failure>,
 }
 
-/// Writes the configuration of this host's party. Without a fingerprint in the request, `confirm` gets the name of the
-/// file's sender, and says whether the sender reads out the reported fingerprint.
+/// Writes the configuration of this host's party. If the request has no fingerprint, calls `confirm` with the name of
+/// the file's sender. `confirm` returns whether that sender reads out the fingerprint that this function has reported.
 ///
 /// # Errors
 /// [`Failure`] if the file is not for this host, or if the fingerprints differ. Nothing has changed then.
@@ -91,7 +92,7 @@ pub fn install(
         let answer = &mut installed.party.answer;
         answer.written.extend(party.answer.written.iter().map(below));
         answer.kept.extend(party.answer.kept.iter().map(below));
-        // `false` is the minimum, so a failed check of either party counts.
+        // `false` is less than `true`, so the result is `false` if the check of either party has failed.
         answer.checked = answer.checked.into_iter().chain(party.answer.checked).min();
         installed.party.advice.extend(party.advice);
         installed.problem = installed.problem.or(problem);
@@ -99,7 +100,10 @@ pub fn install(
     Ok(installed)
 }
 
-/// Finds the folder of the party that the file names. The second request is for a verifier beside a founding node.
+/// If the request has the default folder, finds the party for which the public file is, there or in a subfolder.
+/// Returns the request for that party's folder. A second request is returned for a verifier that shares its host with a
+/// founding node, if the options say where to fetch from. The verifier then gets the options, and the node only the
+/// general ones.
 fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install, Option<Install>) {
     let settings = system.settings();
     let mut request = request.clone();
@@ -107,12 +111,12 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install
         return (request, None);
     }
     let is_installed = true;
-    let role = |folder: &Path| {
+    let role_in = |folder: &Path| {
         own_party(folder, is_installed).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role)
     };
     let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
-    match role(&settings) {
-        Some(PartyRole::Node) if has_source && role(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
+    match role_in(&settings) {
+        Some(PartyRole::Node) if has_source && role_in(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
             let verifier = Install { folder: settings.join(BESIDE), data: None, ..request.clone() };
             let Install { folder, data, fingerprint, listen, .. } = request;
             return (Install { folder, data, fingerprint, listen, ..Install::default() }, Some(verifier));
@@ -120,7 +124,7 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install
         Some(_) => {}
         None => {
             let folders = std::fs::read_dir(&settings).into_iter().flatten().flatten().map(|it| it.path());
-            if let [only] = &folders.filter(|it| role(it).is_some()).collect::<Vec<_>>()[..] {
+            if let [only] = &folders.filter(|it| role_in(it).is_some()).collect::<Vec<_>>()[..] {
                 request.folder.clone_from(only);
             }
         }
@@ -153,7 +157,7 @@ struct Installation<'a> {
     is_repeat: bool,
     /// Whether the file renews the admission of a party that is installed.
     is_renewal: bool,
-    /// The options without effect.
+    /// Warnings about options that have no effect.
     warnings: Vec<String>,
 }
 
@@ -161,7 +165,7 @@ struct Installation<'a> {
 #[derive(Debug, Default, PartialEq)]
 struct InstalledFiles {
     written: Vec<String>,
-    /// Configuration files that a person has changed.
+    /// Configuration files that were not overwritten, because a person has changed them.
     kept: Vec<String>,
 }
 
@@ -192,7 +196,8 @@ impl<'a> Installation<'a> {
         if !is_repeat {
             public.check_validity(&party)?;
         }
-        // The nodes may have refused the first act for this enrolment, while its process was already waiting.
+        // A second act for the same enrolment may find data: the nodes may have refused the first act, while the
+        // process was already running and waiting for that act.
         let is_second_act = matches!(public, PublicFile::Act(_))
             && PublicFile::read(&folder.join(public.name()))
                 .is_ok_and(|it| it.genesis() == public.genesis() && it.check_party(&party).is_ok());
@@ -241,6 +246,7 @@ impl<'a> Installation<'a> {
             advice.extend(it.advice);
         });
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
+        // If the founding had no repository, all repositories are added later, and `--fetch-from` is enough.
         let are_all_added = match self.public {
             PublicFile::Bundle(it) => it.plan.repositories.is_empty(),
             PublicFile::Act(it) => {
@@ -321,7 +327,9 @@ impl<'a> Installation<'a> {
         self.public.files(&self.party, &self.folder, &host, self.arguments.certificate.as_deref())
     }
 
-    /// The first port of an admitted gate that no other gate of this host has. Two replaced gates can get one number.
+    /// The diagnostics address of an admitted gate, or `None` for any other party. It has the first port, from the
+    /// gate's usual port on, that no other gate of this host uses. After replacements, two gates can have the same
+    /// usual port.
     fn gate_diagnostics(&self) -> Option<SocketAddr> {
         let (PublicFile::Admission(file), PartyRole::Gate) = (self.public, self.party.role) else {
             return None;
@@ -339,8 +347,8 @@ impl<'a> Installation<'a> {
     /// The address on which a seat accepts calls. An enrolled host name must lead to an address of this host.
     fn listen_address(&self) -> Result<IpAddr, Failure> {
         let host = self.party.address.trim_matches(['[', ']']);
-        let known = self.arguments.listen.or_else(|| host.parse().ok());
-        if let Some(address) = known {
+        let explicit = self.arguments.listen.or_else(|| host.parse().ok());
+        if let Some(address) = explicit {
             return Ok(address);
         }
         if self.party.role == PartyRole::Brain || self.public.is_for_effector() {
@@ -351,9 +359,9 @@ impl<'a> Installation<'a> {
         }
         let addresses = (host, 0).to_socket_addrs().into_iter().flatten();
         let mut reachable = addresses.filter(|it| !it.ip().is_loopback());
-        // The system binds only its own addresses.
-        let own = reachable.find(|it| TcpListener::bind(it).is_ok());
-        own.map(|it| it.ip()).ok_or_else(|| {
+        // Binding succeeds only for an address of this host.
+        let local = reachable.find(|it| TcpListener::bind(it).is_ok());
+        local.map(|it| it.ip()).ok_or_else(|| {
             let text = format!("the enrolled host name {host} leads to no address of this host");
             Failure::new(ExitCode::Usage, text)
                 .hint("name the address on which the process shall listen with --listen, for example --listen 0.0.0.0")
@@ -363,17 +371,18 @@ impl<'a> Installation<'a> {
     /// Prepares and checks all files, then moves them into the folder.
     ///
     /// # Errors
-    /// [`Failure`]. After a wrong setting, nothing has changed.
+    /// [`Failure`] if a file cannot be written, or if a setting is wrong. In the second case, nothing has changed.
     fn write(&self) -> Result<InstalledFiles, Failure> {
         let contents = self.files()?;
         let mut prepared = self.service.prepare()?;
         prepared.extend(self.system.write_units(&self.folder)?);
-        // The drop-in would hide data in the default folder.
+        // A verifier beside a node gets a systemd drop-in, unless it uses `DATA`, which that drop-in would hide.
         if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DATA) {
             prepared.extend(self.system.write_drop_in()?);
         }
         let mut files =
             InstalledFiles { written: prepared.iter().map(|it| self.shown(it)).collect(), kept: Vec::new() };
+        // A gate's account owns its folder and writes the files itself. For other parties, the files are staged first.
         let owner = self.service.folder_owner();
         let _staging = owner.is_none().then(|| Staging::create(&self.folder)).transpose()?;
         let mut moves = Vec::new();
@@ -405,12 +414,14 @@ impl<'a> Installation<'a> {
         path.strip_prefix(&self.folder).ok().filter(|_| path != self.folder).unwrap_or(path).display().to_string()
     }
 
-    /// The name under which a file is written. `None` if the existing file stays.
+    /// The name under which to write a file: `name` itself, or `NAME.new` if a person has edited the existing
+    /// configuration. `None` if nothing is to be written.
     fn target(&self, name: &str, bytes: &[u8]) -> Result<Option<String>, Failure> {
         let Some(existing) = file::read_if_exists(&self.folder.join(name))? else {
             return Ok(Some(name.to_owned()));
         };
         let is_config = name.ends_with(".toml");
+        // A repeat or a renewal replaces an existing file only in these cases.
         let is_wanted = match name {
             CERTIFICATE => self.is_renewal || self.arguments.certificate.is_some(),
             "tls/roster.cbor" | "admission" => true,
@@ -421,15 +432,15 @@ impl<'a> Installation<'a> {
         } else if is_config && configs::is_edited(&existing) {
             Some(format!("{name}{NEW_VERSION}"))
         } else if self.is_repeat && !is_wanted {
-            // Certificate and trust policy may be newer than the file.
+            // The installed certificate and trust policy may be newer than those in the public file.
             None
         } else {
             Some(name.to_owned())
         })
     }
 
-    /// Lets the process check its configuration, or lets the gate install or connect itself. Returns its message if it
-    /// rejects the configuration, and `None` if its program is not on this host.
+    /// Lets the process check its configuration, or lets the gate install or connect itself. `Err` has the message of a
+    /// failure. `None` means that nothing was checked: the role has no such check, or its program is not on this host.
     fn check_by_process(&self, reporter: &Reporter, connect_options: &[String]) -> Option<Result<(), String>> {
         let role = self.party.role;
         let repo = self.arguments.repo.as_ref().map(|it| absolute(it).unwrap_or_else(|_| it.clone()));
@@ -447,7 +458,7 @@ impl<'a> Installation<'a> {
         };
         let program = sibling_program(&name);
         let mut command = self.service.folder_owner().map_or_else(|| Command::new(&program), |it| it.command(&program));
-        // `REDLATCH_` variables are meant for this command.
+        // Remove the `REDLATCH_` variables, because they are meant for `install` itself.
         let own_variables = std::env::vars_os().map(|(name, _)| name);
         for name in own_variables.filter(|it| it.to_string_lossy().starts_with(ENV_PREFIX)) {
             command.env_remove(name);
@@ -458,7 +469,8 @@ impl<'a> Installation<'a> {
             .arg(self.folder.join(format!("{role}.toml")))
             .args(words);
         if let Some(url) = &self.arguments.connect {
-            // It asks before it changes the forge, but another account must not get root's terminal.
+            // `gate connect` needs the terminal to ask before it changes the forge. But if it runs as the gate's
+            // account, it must not get root's terminal.
             if self.service.folder_owner().is_none() {
                 command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
             }
@@ -622,7 +634,7 @@ fn enrolments(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Checks that the folder has exactly the enrolled keys, and that only their owner can read them. After the
-/// installation, `redlatch key new` may have replaced signing keys. The TLS key still names the party then.
+/// installation, `redlatch key new` may have replaced signing keys. Only the TLS key is compared then.
 fn check_keys(folder: &Path, party: &Enrolment, is_installed: bool) -> Result<(), Failure> {
     let keys = folder.join("keys");
     for name in party.role.key_names() {

@@ -31,7 +31,8 @@ struct Listen {
     diagnostics: SocketAddr,
 }
 
-/// What a check sees.
+/// The section `[sandbox]`: which files, network and variables a check gets. These are some of the keys of the runner's
+/// `SandboxConfig`, which explains them.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct Sandbox {
@@ -44,7 +45,7 @@ pub(crate) struct Sandbox {
     pub(crate) environment: BTreeMap<String, String>,
 }
 
-/// Configures the service of the runner that has this client.
+/// Builds a runner service's configuration from the client configuration of the same subject.
 pub(crate) fn config(client: ClientConfig, sandbox: Sandbox, diagnostics: SocketAddr) -> RunnerToml {
     RunnerToml {
         data: client.state,

@@ -1,7 +1,7 @@
 //! The configuration files of the sentinel and the actuator: `sentinel.toml` and `actuator.toml`.
 //!
-//! This tool does not depend on the crates of the two processes, so it has its own types for their files. Their command
-//! `config check` validates the files. Missing keys get the default of the process.
+//! This tool does not depend on the crates of the two processes, so it has its own types for their files. Each
+//! process's command `config check` validates the files. Missing keys get the default of the process.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -40,7 +40,7 @@ pub(crate) struct Signal {
     name: &'static str,
 }
 
-/// The signals of a sentinel with these rules.
+/// The signals of a sentinel with these rules: the demotion signal if `demotes` is set, and otherwise none.
 pub(crate) fn signals(rules: &SentinelRules) -> Vec<Signal> {
     Vec::from_iter(rules.demotes.then_some(Signal { name: DEMOTION_SIGNAL }))
 }
@@ -85,7 +85,8 @@ struct ActuatorListen {
 /// The parts of the organism itself that people may change.
 const OWN_PARTS: [&str; 8] = ["constitution", "effects", "grants", "grounds", "keys", "mode", "roster/", "subjects"];
 
-/// The resources of the organism itself that resets and changes need, as rules of the sentinel.
+/// The organism's own resources, written as rules of the sentinel. The sentinel must allow them, because resets and
+/// changes of the rules act on them.
 pub(crate) fn own_resources() -> [String; 8] {
     OWN_PARTS.map(|part| format!("{ORGANISM_REALM}:{part}"))
 }
@@ -117,7 +118,8 @@ pub(crate) fn sentinel(
         keys: SentinelKeys { sentinel: files.keys.join("signing.key") },
         listen: SentinelListen { service: listen[0], diagnostics: listen[1] },
         signals: signals(&rules),
-        // The section `[rules]` has no such key.
+        // The sentinel's section `[rules]` has no key `demotes`, and `false` is not written. `signals` above carries
+        // this setting.
         rules: SentinelRules { demotes: false, ..rules },
         tls: files.tls,
     }

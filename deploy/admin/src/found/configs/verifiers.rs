@@ -63,12 +63,13 @@ struct Git {
     hosts: Vec<GitHost>,
 }
 
+/// The settings in which a further repository differs from `[evaluate.git]`.
 #[derive(Serialize)]
 struct Exceptions {
     source: PathBuf,
 }
 
-/// A place from which a verifier fetches added repositories, and its login there.
+/// A git host from which a verifier fetches the repositories that persons add later, and the verifier's login there.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct GitHost {
     pub(crate) prefix: String,
@@ -89,7 +90,7 @@ struct Evidence {
 
 /// The repositories whose candidates a verifier judges.
 pub(crate) struct Candidates {
-    /// Name of the first one, as in grants.
+    /// Name of the first repository, as grants spell it.
     pub repository: String,
     /// Path or URL from which candidates are fetched. Empty if it is not known yet.
     pub(crate) source: PathBuf,
@@ -98,8 +99,8 @@ pub(crate) struct Candidates {
     pub(crate) hosts: Vec<GitHost>,
 }
 
-/// Configures the verifier `name`. It accepts gate receipts from enrolled runners. Without a source or host it could
-/// not judge anything, so it rejects every intent.
+/// Configures the verifier `name`. It accepts the signed results of enrolled runners. If `candidates` has neither a
+/// source nor a git host, the verifier cannot fetch any commit, so it is configured to reject every intent.
 pub(crate) fn config(
     name: &str,
     files: ProcessFiles,
@@ -113,7 +114,7 @@ pub(crate) fn config(
     let runner_keys: Vec<String> = runners.map(|it| it.public_key.to_string()).collect();
     let can_judge = !is_unset(&candidates.source) || !candidates.hosts.is_empty();
     if can_judge && is_unset(&candidates.source) {
-        // The verifier refuses a name without a source.
+        // Only git hosts are given. The verifier would refuse a repository's name without a source.
         candidates.repository.clear();
     }
     let mut peers = addresses.verifiers.clone();

@@ -35,7 +35,7 @@ pub struct ProcessFolder {
 }
 
 impl ProcessFolder {
-    /// The folder `parts` in the folder `organism`.
+    /// The folder at the relative path `parts`, such as `nodes/n1`, below the folder `organism`.
     pub fn new(organism: &Path, parts: &str) -> ProcessFolder {
         ProcessFolder { folder: organism.join(parts), up: parts.split('/').map(|_| "..").collect() }
     }
@@ -69,7 +69,7 @@ pub(super) fn write(folder: &Path, genesis: &GenesisV1, keys: &Keys, shape: &Sha
         let settings = settings(party, &folder, &repository, shape)?;
         hosts.push(Host { party, folder, settings });
     }
-    let around = Surroundings {
+    let surroundings = Surroundings {
         genesis,
         addresses: addresses(&hosts),
         pins: configs::pins(hosts.iter().map(|it| it.party))?,
@@ -81,7 +81,7 @@ pub(super) fn write(folder: &Path, genesis: &GenesisV1, keys: &Keys, shape: &Sha
         effector_port: None,
     };
     for host in &hosts {
-        for (name, text) in configs::render(host.party, host.files(&around), &around, &host.settings)? {
+        for (name, text) in configs::render(host.party, host.files(&surroundings), &surroundings, &host.settings)? {
             file::create_file(&host.folder.full_path(name), text.as_bytes(), Access::Private)?;
         }
     }
@@ -96,7 +96,7 @@ struct Host<'a> {
 }
 
 impl Host<'_> {
-    fn files(&self, around: &Surroundings<'_>) -> ProcessFiles {
+    fn files(&self, surroundings: &Surroundings<'_>) -> ProcessFiles {
         ProcessFiles {
             data: self.settings.data.clone(),
             genesis: self.folder.shared_file("genesis.cbor"),
@@ -104,11 +104,11 @@ impl Host<'_> {
             keys: PathBuf::from("."),
             builds: PathBuf::new(),
             tls: Tls {
-                organism: around.genesis.organism_id().to_string(),
+                organism: surroundings.genesis.organism_id().to_string(),
                 certificate: self.folder.own_file("tls.pem"),
                 key: self.folder.own_file("tls.key"),
                 authority: self.folder.shared_file("authority/ca.pem"),
-                pins: around.pins.clone(),
+                pins: surroundings.pins.clone(),
                 roster: PathBuf::new(),
             },
         }
@@ -120,7 +120,7 @@ impl Host<'_> {
     }
 }
 
-/// Chooses what the options of `install` say in production, and reserves the party's ports.
+/// Chooses the settings that `redlatch install` takes from its options in production, and reserves the party's ports.
 fn settings(
     party: &Enrolment,
     folder: &ProcessFolder,
@@ -165,6 +165,7 @@ fn settings(
 
 /// The addresses at which the processes reach each other.
 fn addresses(hosts: &[Host<'_>]) -> Addresses {
+    // A node's listener 0 is for other nodes, and 1 for clients. The actuator's 0 is the RED line, and 1 the hold line.
     let all = |role: PartyRole, listener: usize| -> BTreeMap<String, String> {
         let seats = hosts.iter().filter(|it| it.party.role == role);
         seats.map(|it| (it.party.name.clone(), it.address(listener))).collect()
@@ -206,15 +207,15 @@ pub(crate) fn listen() -> Result<Listen, Failure> {
     Ok(Listen { peers: free[0], clients: free[1], diagnostics: free[2] })
 }
 
-/// Finds loopback addresses with free ports. They differ from each other, and from those of every call in the last
-/// minute, whose processes may not have started yet.
+/// Finds loopback addresses with free ports. The ports differ from each other. They also differ from all ports that
+/// this function has returned in the last minute, because the processes for those may not have started yet.
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports.
 pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, Failure> {
     let mut rng = world::rng();
     let mut addresses = Vec::with_capacity(count);
-    let mut last = std::io::Error::from(ErrorKind::AddrInUse);
+    let mut last_error = std::io::Error::from(ErrorKind::AddrInUse);
     for _ in 0..TRIES_MAX {
         if addresses.len() == count {
             return Ok(addresses);
@@ -224,21 +225,24 @@ pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, Failure> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         match reserve(address) {
             Ok(()) => addresses.push(address),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(no_ports(&last))
+    Err(no_ports(&last_error))
 }
 
-/// Reserves a free address for a minute, also beyond the end of this process. It leaves a connection in the state
-/// `TIME_WAIT` there. Then only a socket with `SO_REUSEADDR` can bind the address. Listeners have that option, and the
-/// probe in the first line does not.
+/// Reserves a free address for a minute, even if this process ends. Fails if the address is in use or reserved.
+///
+/// The reservation is a closed connection, which stays in the state `TIME_WAIT` on that address. During that time only
+/// a socket with `SO_REUSEADDR` can bind the address. Listeners set that option, so the intended process can start. The
+/// probe in this function's first line does not set it, so another call finds the address taken.
 fn reserve(address: SocketAddr) -> std::io::Result<()> {
     TcpSocket::new_v4()?.bind(address)?;
     let listener = TcpListener::bind(address)?;
-    // A new network namespace, such as that of a chaos run, has no loopback yet, and no other organism either.
+    // The connection fails in a new network namespace, such as that of a chaos run, whose loopback is not up yet. No
+    // reservation is needed there, because the namespace has no other organism.
     if let Ok(_client) = TcpStream::connect(address) {
-        // The end that closes first gets that state.
+        // Close the listener's end first, because the end that closes first enters `TIME_WAIT`.
         drop(listener.accept()?);
     }
     Ok(())

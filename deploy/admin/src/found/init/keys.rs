@@ -37,7 +37,8 @@ fn services(shape: &Shape) -> Vec<(&str, PartyRole)> {
     all
 }
 
-/// Reads the public records of passkeys. Each person gets a folder with their name.
+/// Reads the public records of the passkeys of `--person-key`. Each person will get a folder with their name, so the
+/// name must not contain `/`, or be that of a service.
 ///
 /// # Errors
 /// [`Failure`] if a record cannot be read, or if its person's name cannot be used.
@@ -105,7 +106,7 @@ impl Keys {
         self.nodes.iter().chain(&self.verifiers).chain([&self.sentinel, &self.actuator]).chain(&self.subjects)
     }
 
-    /// The parties as the genesis lists them. Every seat may run any build with any rules.
+    /// The parties as the genesis lists them. No build and no policy is pinned, so each process may run any.
     pub(super) fn for_genesis(&self, shape: &Shape, root: PublicKey) -> Result<Parties, Failure> {
         let nodes = self.nodes.iter().zip(1..).map(|(it, number)| genesis::node(&it.enrolment, number));
         let verifiers = self.verifiers.iter().zip(1..);

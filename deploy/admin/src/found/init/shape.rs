@@ -1,4 +1,5 @@
-//! The options with which a development organism is created.
+//! The *shape* of a development organism: the options with which it is created. Users set the first four on the command
+//! line. `redlatch dev`, benchmarks and tests set the others in code.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
