@@ -1,4 +1,7 @@
-//! The command line: it turns words into a request, chooses between clone and service, and prints the answer.
+//! The command line of `redlatch brain`. It turns the arguments into a request, gets the answer, and prints it.
+//!
+//! An answer comes from one of two places. The *clone* is the user's git repository, which this process reads itself.
+//! The *service* is the organism's shared brain, which knows only landed commits. `ask` chooses between them.
 
 mod analysis;
 mod caller;
@@ -30,7 +33,7 @@ const REQUEST_BYTES_MAX: u64 = 4 << 20;
 /// How long a question to a clone waits for the organism's blocks and missions.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(3);
 const HEADING: &str = "Repository";
-/// Other commands have a default for `--dir`.
+/// Replaces the usual help for `--dir`, because that option has a default in other commands but not here.
 const DIR_HELP: &str =
     "Folder of a development organism. Without it or --config, the answer comes from the clone alone";
 const EXAMPLES: &str = "Examples, in any clone:
@@ -138,7 +141,7 @@ enum Command {
     Serve,
 }
 
-/// Anything that prints as JSON.
+/// Wraps any serializable value, so that `Common::print` accepts it.
 #[derive(Serialize)]
 struct Printed<T>(T);
 
@@ -147,6 +150,7 @@ impl<T: Serialize> redlatch_client::answer::Answer for Printed<T> {}
 /// Runs the program.
 pub fn main() -> ExitCode {
     let mut words = std::env::args_os().skip(1);
+    // `parse` is internal: the brain starts this program again as a child process for its parsers.
     match words.next() {
         Some(first) if first == "parse" => {
             return redlatch_brain_extract::serve().map_or_else(
@@ -163,7 +167,8 @@ pub fn main() -> ExitCode {
 
 fn run(source: &Source, common: &Common, command: Command) -> Done {
     let open = || Checkout::open(&source.repo, source.cache.as_deref());
-    let is_program = matches!(command, Command::Ask);
+    // `ask` is the command for other programs, which send their request as JSON.
+    let is_caller_a_program = matches!(command, Command::Ask);
     let request = match command {
         Command::North { task } => Request::North(North { task: task.join(" ") }),
         Command::Seek { words, limit } => Request::Seek(Seek { words: words.join(" "), limit }),
@@ -199,14 +204,15 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
             );
         }
     };
-    let mut answer = ask_from_folder(source, common, request, is_program)?;
-    // Verifiers of every release call the program in this way.
-    if is_program && source.local && source.at.is_some() && source.cache.is_some() {
+    let mut answer = ask_from_folder(source, common, request, is_caller_a_program)?;
+    // This combination of options identifies a verifier: the verifiers of every release call the brain in this way.
+    if is_caller_a_program && source.local && source.at.is_some() && source.cache.is_some() {
         caller::for_verifier(&mut answer);
     }
     common.print(&Printed(&answer), |_| {
         [show::hits(&answer), records::show(&answer), analysis::text(&answer), show::verdict(&answer)].concat()
     })?;
+    // Suggest the next command: landing the commit that `apply` has created, or else the answer's follow-up query.
     let candidate = answer.candidate.as_ref().and_then(|it| it.commit.as_deref());
     let landing = candidate.map(|it| format!("redlatch land --commit {}", escape::value(it)));
     let query = answer.next.as_ref().map(|it| show::command(it, &source.options()));
@@ -243,24 +249,28 @@ fn read_request() -> Result<Request, Failure> {
     serde_json::from_slice(text::without_byte_order_mark(&bytes)).map_err(|it| invalid(it.to_string()))
 }
 
+/// Like `ask`, but for a caller in any folder of a clone. Makes the request's paths relative to the top of the clone.
+/// For a human, it converts the paths in the suggested next query back, so that they work in that folder.
 fn ask_from_folder(
     source: &Source,
     common: &Common,
     mut request: Request,
-    is_program: bool,
+    is_caller_a_program: bool,
 ) -> Result<Answer, Failure> {
     let Ok(clone) = Repository::open(&source.repo) else {
         return ask(source, common, request);
     };
     let folder = Folder::new(&clone, &source.repo);
-    folder.resolve(&mut request, is_program);
+    folder.resolve(&mut request, is_caller_a_program);
     let mut answer = caller::with_revisions(&folder, request, |it| ask(source, common, it))?;
-    if !is_program && let Some(Request::Context(next)) = &mut answer.next {
+    if !is_caller_a_program && let Some(Request::Context(next)) = &mut answer.next {
         next.anchors = next.anchors.iter().map(|it| folder.typed(it)).collect();
     }
     Ok(answer)
 }
 
+/// Gets the answer from the service if the configuration has one, and otherwise from the clone. The clone also answers
+/// with `--local` or `--at`, and for the impact of a range of commits.
 fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
     let ask_clone = |request: &Request, subject: Option<&str>, organism: Organism| {
         if matches!(request, Request::Jobs(_)) {
@@ -288,7 +298,7 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Fai
     if client.config().brain.is_empty() || source.local || source.at.is_some() {
         return ask_with_facts(&request);
     }
-    // The service knows only landed commits.
+    // The clone answers about a range of commits, because the service knows only landed commits.
     if matches!(&request, Request::Impact(it) if commits_of(&it.target).is_some()) {
         let mut answer = ask_with_facts(&request)?;
         let text = "the notes and locks of the service are missing: to see them, ask about a changed file".to_owned();
@@ -305,7 +315,7 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Fai
     }
 }
 
-/// The blocks and missions for a clone, or why there are none.
+/// Reads the organism's blocks and missions from the nodes, for an answer by the clone. The error says why that failed.
 async fn facts(client: &Client, repository: Option<&str>) -> Result<Organism, String> {
     match world::timeout(FACTS_TIMEOUT, organism::for_clone(client, repository)).await {
         Ok(facts) => facts.map_err(|it| it.text),

@@ -1,4 +1,5 @@
-//! `redlatch-brain`: where things are, what a change reaches, and what others have learned.
+//! `redlatch-brain`, the program behind `redlatch brain`. It tells agents and persons where things are in the code,
+//! what a change affects, and what others have noted.
 //!
 //! ```text
 //!   cli ── Request ─┬─▶ local: a clone, its snapshots and its records ─┬─▶ Answer ─▶ show
@@ -20,7 +21,7 @@ pub mod service;
 #[cfg(not(madsim))]
 mod show;
 
-/// The parsers, in child processes of this program.
+/// The parsers for source files. They run in child processes, each of which is this program with the argument `parse`.
 #[cfg(not(madsim))]
 fn parsers() -> redlatch_brain_extract::Parsers {
     let program = std::env::current_exe().unwrap_or_else(|_| redlatch_client::brain::PROGRAM.into());

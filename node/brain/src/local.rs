@@ -1,6 +1,8 @@
-//! Answers from a clone, without a service. The first question about a commit ingests it.
+//! Answers the command line's questions from the user's clone, without the service. The first question about a
+//! commit *ingests* it: the brain reads its files into an index, the *snapshot*, and caches that.
 //!
-//! A question is about the work tree, unless it names a commit. Patches, their marks and perspectives belong to `HEAD`.
+//! A question is about the work tree, unless it names a commit. Patches, their proof marks and perspectives (saved
+//! queries) are the exception: by default they refer to `HEAD`.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -28,13 +30,14 @@ pub(crate) struct Checkout {
 
 /// What an answer depends on, besides the request.
 pub(crate) struct Asking<'a> {
+    /// The commit that the user has chosen with `--at`.
     pub(crate) at: Option<&'a str>,
     pub(crate) subject: Option<&'a str>,
     pub(crate) organism: Organism,
     pub(crate) extractor: &'a dyn Extractor,
 }
 
-/// What an ingest has made of each file.
+/// The result of an ingest, with the outcome for each file.
 #[derive(Serialize)]
 pub(crate) struct Files {
     pub(crate) commit: String,
@@ -51,31 +54,33 @@ pub(crate) struct FileOutcome {
     pub(crate) reason: String,
 }
 
-/// Adds what the caller's own files reach to the answer of `prove`, which is about the commit of its mark.
+/// Extends `proof`, an answer of `prove`, with the impact of the same file in the caller's work tree. `proof` alone
+/// covers only the commit for which its mark was given, so it misses the caller's newer code.
 pub(crate) fn widen_proof(
     mut proof: Answer,
     ask_clone: impl Fn(&Request) -> Result<Answer, Failure>,
 ) -> Result<Answer, Failure> {
     let path = proof.mark.as_ref().map(|it| it.path.clone()).unwrap_or_default();
-    let own = ask_clone(&Request::Impact(Impact { target: path.clone(), limit: None }))?;
-    if !own.hits.iter().any(|it| it.kind == HitKind::Target && it.anchor.path == path) {
+    let in_work_tree = ask_clone(&Request::Impact(Impact { target: path.clone(), limit: None }))?;
+    if !in_work_tree.hits.iter().any(|it| it.kind == HitKind::Target && it.anchor.path == path) {
         let text = format!("the work tree lacks {path}, so your own files were not searched for its users");
         proof.limits.push(Limit { kind: LimitKind::Lag, text });
         return Ok(proof);
     }
-    if proof.hits.is_empty() || own.verdict == Verdict::Abstain {
-        proof.verdict = own.verdict;
-        proof.reason = own.reason;
-    } else if proof.reason != own.reason {
-        proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, own.reason);
+    // Take the work tree's verdict if the commit gave no hits, or if the brain abstains for the work tree.
+    if proof.hits.is_empty() || in_work_tree.verdict == Verdict::Abstain {
+        proof.verdict = in_work_tree.verdict;
+        proof.reason = in_work_tree.reason;
+    } else if proof.reason != in_work_tree.reason {
+        proof.reason = format!("{}; for the file in the work tree, {}", proof.reason, in_work_tree.reason);
     }
-    let mut hits = own.hits;
-    let mut limits = own.limits;
+    let mut hits = in_work_tree.hits;
+    let mut limits = in_work_tree.limits;
     hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path || it.kind != hit.kind));
     limits.retain(|it| !proof.limits.contains(it));
     proof.hits.append(&mut hits);
     proof.limits.append(&mut limits);
-    Ok(Answer { uncommitted: own.uncommitted, ..proof })
+    Ok(Answer { uncommitted: in_work_tree.uncommitted, ..proof })
 }
 
 impl Checkout {
@@ -97,11 +102,13 @@ impl Checkout {
         WorkTree::read(&self.repository, &self.folder)
     }
 
+    /// Chooses whether the request is about a commit or about the work tree, and answers it there.
     pub(crate) fn answer(&self, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
         let at_commit = |at: &str| {
             let commit = self.repository.resolve(at).map_err(Error::from)?;
             self.answer_at(&self.repository, commit, request, asking)
         };
+        // The `NEW` in `impact OLD..NEW`.
         let range_end = match request {
             Request::Impact(it) => Folder::last_commit(&self.repository, &it.target),
             _ => None,
@@ -134,6 +141,7 @@ impl Checkout {
         }
     }
 
+    /// Answers about the work tree, and adds remarks on what the answer could not see there.
     fn answer_in(&self, tree: &WorkTree, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
         let mut answer = self.answer_at(tree.repository(), tree.commit().map_err(Error::from)?, request, asking)?;
         tree.qualify(request, &mut answer);
@@ -167,6 +175,7 @@ impl Checkout {
         })
     }
 
+    /// Ingests the commit `at`, or else the work tree, and lists the outcome for each file.
     pub(crate) fn files(&self, at: Option<&str>, extractor: &dyn Extractor) -> Result<Files, Failure> {
         let tree = at.is_none().then(|| self.work_tree());
         let (repository, commit) = match &tree {
@@ -190,7 +199,8 @@ impl Checkout {
         })
     }
 
-    /// Calls `read` with the snapshot of a commit. If the stored one is damaged, calls it again with a new one.
+    /// Calls `read` with the snapshot of a commit. If the cached snapshot is damaged, rebuilds it and calls `read`
+    /// again.
     fn with_snapshot<T>(
         &self,
         repository: &Repository,
@@ -198,11 +208,11 @@ impl Checkout {
         extractor: &dyn Extractor,
         read: impl Fn(&Cached) -> Result<T, Error>,
     ) -> Result<T, Failure> {
-        let shown = Mutex::new(Instant::now());
+        let last_shown = Mutex::new(Instant::now());
         let progress = |Progress { done, total }| {
-            let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
-            if shown.elapsed() >= PROGRESS_INTERVAL {
-                *shown = Instant::now();
+            let mut last_shown = last_shown.lock().unwrap_or_else(PoisonError::into_inner);
+            if last_shown.elapsed() >= PROGRESS_INTERVAL {
+                *last_shown = Instant::now();
                 output::note(&format!("reading file {done} of {total}; later questions read only what has changed"));
             }
             ControlFlow::Continue(())

@@ -1,4 +1,5 @@
-//! What the brain's service knows about its organism.
+//! Reads from the nodes what the brain needs to know about its organism. The service does so before each answer, and
+//! the command line does so for an answer from a clone. The sources of these `Facts` are:
 //!
 //! ```text
 //!   a majority of the nodes ─▶ served paths, blocks, subjects ─┐
@@ -6,7 +7,8 @@
 //!   one node ─▶ live missions, the journal's position ─────────┘
 //! ```
 //!
-//! No single node can widen what the service shows, or to which caller.
+//! So no single node can make the service show more files, or show them to more callers. A mission's *carry-forward* is
+//! the approved notes that it leaves for later missions.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +26,7 @@ use redlatch_types::records::{ActorKind, ClientIdentityV1, ConstitutionV1, GitRe
 
 /// How many of the latest ended missions the service knows.
 const ENDED_KEPT_MAX: u64 = 1_024;
-/// How many ended missions one read adds, so that a long history does not delay the rules.
+/// The most ended missions that one read fetches, so that a long list of missions does not delay the other facts.
 const ENDED_PER_READ_MAX: usize = 4;
 
 /// The organism at one moment. The default permits nothing.
@@ -51,10 +53,10 @@ pub struct Served {
 }
 
 impl Facts {
-    /// What the rules let the brain named `own` serve.
-    fn of_rules(rules: InForce, own: &str, config: &ClientConfig) -> Facts {
-        let brain = enrolled(&rules.subjects, Role::Brain, own);
-        let in_scope = |it: &&ServedPathsV1| brain.is_some_and(|own| own.scopes.contains(&it.repository));
+    /// The facts that come from the rules: all subjects, and the repositories that the brain `brain_name` may serve.
+    fn of_rules(rules: InForce, brain_name: &str, config: &ClientConfig) -> Facts {
+        let brain = enrolled(&rules.subjects, Role::Brain, brain_name);
+        let in_scope = |it: &&ServedPathsV1| brain.is_some_and(|brain| brain.scopes.contains(&it.repository));
         let served = rules.constitution.served_paths.iter().filter(in_scope);
         let repositories = served.map(|served| {
             let name = served.repository.as_str();
@@ -82,10 +84,10 @@ impl Facts {
     pub fn for_brain(&self, repository: &str) -> Organism {
         let active = self.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
         let persons = active.clone().filter(|it| it.actor_kind == ActorKind::Human);
-        let is_own = |place: &Name| place.as_str() == repository;
-        let missions = self.missions.iter().filter(|it| it.places.iter().any(is_own));
+        let is_this_repository = |place: &Name| place.as_str() == repository;
+        let missions = self.missions.iter().filter(|it| it.places.iter().any(is_this_repository));
         let missions = missions.map(|it| {
-            let carried = it.carry_forward.iter().filter(|(place, _)| is_own(place));
+            let carried = it.carry_forward.iter().filter(|(place, _)| is_this_repository(place));
             Mission {
                 id: it.number.id().to_string(),
                 agents: texts(&it.agents),
@@ -94,11 +96,11 @@ impl Facts {
                 carry_forward: carried.map(|(_, notes)| notes.clone()).collect(),
             }
         });
-        let own = self.repositories.get(repository);
+        let this_repository = self.repositories.get(repository);
         let served = self.repositories.iter();
         Organism {
             is_founded: true,
-            blocks: own.map(|it| it.blocks.clone()).unwrap_or_default(),
+            blocks: this_repository.map(|it| it.blocks.clone()).unwrap_or_default(),
             missions: missions.collect(),
             maintainers: persons.map(|it| it.subject_id.to_string()).collect(),
             keys: active.map(|it| (it.subject_id.to_string(), vec![it.public_key])).collect(),
@@ -107,7 +109,7 @@ impl Facts {
     }
 }
 
-/// The subject that a certificate names, unless it is revoked or has another role.
+/// Finds the subject with a certificate's name. `None` if it is unknown or revoked, or if its role is not `role`.
 fn enrolled<'a>(subjects: &'a [ClientIdentityV1], role: Role, name: &str) -> Option<&'a ClientIdentityV1> {
     let subject = subjects.iter().find(|it| it.subject_id.as_str() == name)?;
     (subject.revoked_at_optional.is_none() && Role::of_subject(subject.actor_kind) == role).then_some(subject)
@@ -125,12 +127,12 @@ pub fn blocks(constitution: &ConstitutionV1, repository: &str) -> Vec<Block> {
         .collect()
 }
 
-/// Reads the facts again and again. It remembers ended missions, because they never change.
+/// Reads the facts from the nodes. It caches ended missions between reads, because they never change.
 #[derive(Default)]
 pub struct Reader {
     /// The journal's history to which the ended missions belong.
     history: u64,
-    /// By the number of their end.
+    /// The ended missions. The key numbers them from 1, in the order in which they have ended.
     ended: BTreeMap<u64, Outline>,
 }
 
@@ -144,15 +146,17 @@ impl Reader {
         let position = client.signed_status().await?.record().tree_size;
         let rules =
             InForce { subjects: client.agreed_subjects("the same subjects").await?, ..agreed_rules(client).await? };
-        let (mut missions, ended) = client.live_outlines().await?;
-        self.add_ended(client, ended).await;
+        let (mut missions, ended_count) = client.live_outlines().await?;
+        self.add_ended(client, ended_count).await;
         missions.extend(self.ended.values().rev().cloned());
-        let own = &client.credentials().identity().name;
-        Ok(Facts { position, missions, ..Facts::of_rules(rules, own, client.config()) })
+        let own_name = &client.credentials().identity().name;
+        Ok(Facts { position, missions, ..Facts::of_rules(rules, own_name, client.config()) })
     }
 
-    /// Adds some of the missing ended missions, the latest first. The next read retries a failed one.
+    /// Fetches a few of the ended missions that the cache lacks, the latest first. `count` is how many missions have
+    /// ended. If a fetch fails, the next read tries again.
     async fn add_ended(&mut self, client: &Client, count: u64) {
+        // A recovery starts a new history, for which the cached missions may be wrong.
         if std::mem::replace(&mut self.history, client.history()) != client.history() {
             self.ended.clear();
         }
@@ -168,15 +172,17 @@ impl Reader {
     }
 }
 
-/// The facts for a subject's own clone, of which it may read every path. `repository` defaults to the subject's only one.
+/// The facts for answering from a subject's own clone. The subject may read every path there, so the repository needs
+/// no served paths. `repository` may be `None` if the subject has only one repository in its scope.
 ///
 /// # Errors
 /// [`Failure`] if the nodes do not answer, or if the subject has several repositories.
 pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Organism, Failure> {
     let facts = Reader::default().read(client).await?;
     let rules = agreed_rules(&client.for_call().await?).await?;
-    let own = client.credentials().identity().clone();
-    let scopes = enrolled(&facts.subjects, own.role, &own.name).map(|it| rules.repositories_among(&it.scopes));
+    let identity = client.credentials().identity().clone();
+    let scopes =
+        enrolled(&facts.subjects, identity.role, &identity.name).map(|it| rules.repositories_among(&it.scopes));
     let repository = match (repository, scopes.as_deref()) {
         (Some(name), _) => name,
         (None, Some([only])) => only.as_str(),
@@ -187,13 +193,13 @@ pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Orga
     Ok(Organism { blocks: blocks(&rules.constitution, repository), ..facts.for_brain(repository) })
 }
 
-/// The rules whose constitution and repositories a majority of the voters shows.
+/// Asks all voting nodes for the rules. Returns as soon as a majority agrees on the constitution and the repositories.
 async fn agreed_rules(client: &Client) -> Result<InForce, Failure> {
     let voters = client.voters()?;
-    let left = client.left();
+    let time_left = client.left();
     let mut questions = FuturesUnordered::new();
     for (_, name) in voters {
-        questions.push(client.nodes.governance_of(name, left));
+        questions.push(client.nodes.governance_of(name, time_left));
     }
     let mut answers = Vec::new();
     while let Some(answer) = questions.next().await {
@@ -213,7 +219,8 @@ fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
     })
 }
 
-/// The commit that one node says the journal has landed or restored on a ref. `None` if nothing has landed there.
+/// The commit at which the last landing or rollback has left a ref, according to a single node. `None` if nothing has
+/// landed there.
 ///
 /// # Errors
 /// [`Failure`] if a name is invalid, or if no node answers.

@@ -3,7 +3,7 @@
 redlatch_types::planted_bugs! {
     /// Checks that the service can skip.
     pub enum Bug {
-        /// The service evicts a brain whose snapshot is in no checkpoint.
+        /// The service drops a repository's snapshot from memory before a checkpoint has saved it.
         EvictsUnsaved,
     }
 }

@@ -1,4 +1,7 @@
-//! The text of an answer. Everything from a repository is escaped, and source stands behind a bar.
+//! Formats the brain's answers for the terminal. All text from a repository is escaped, and each line of source code
+//! begins with `|`, so that neither can be mistaken for the brain's own output.
+//!
+//! A *hit* is one result, such as a file or a symbol. A *limit* is a caveat on the answer.
 
 use std::fmt::Write;
 
@@ -12,15 +15,19 @@ use crate::local::{FileOutcome, Files};
 /// The hits, one a line, with source and signatures below them.
 pub(crate) fn hits(answer: &Answer) -> String {
     let mut text = String::new();
-    let is_found = |kind| matches!(kind, HitKind::File | HitKind::Symbol | HitKind::Section);
+    // A plain search result is printed without its kind and without its source.
+    let is_search_result = |kind| matches!(kind, HitKind::File | HitKind::Symbol | HitKind::Section);
     for hit in &answer.hits {
-        let mut line =
-            if is_found(hit.kind) { String::new() } else { format!("{:11}", hit.kind.word().replace('_', "-")) };
+        let mut line = if is_search_result(hit.kind) {
+            String::new()
+        } else {
+            format!("{:11}", hit.kind.word().replace('_', "-"))
+        };
         let _ = write!(line, "{}", hit.anchor);
         line.extend(hit.name.as_ref().map(|it| format!("  {it}")));
         let hops = hit.hops.filter(|it| *it > 1).map(|it| format!("{it} hops: "));
         let _ = writeln!(text, "{}", escape::line(&format!("{line}  ({}{})", hops.unwrap_or_default(), hit.reason)));
-        if is_found(hit.kind) {
+        if is_search_result(hit.kind) {
             continue;
         }
         for line in hit.data.iter().flat_map(|data| data.lines()) {

@@ -1,9 +1,10 @@
-//! Finds the commit for `--version` in a build by cargo alone, such as `cargo install`. Under make, deploy/env.sh sets it.
+//! Sets `SOURCE_COMMIT`, the commit that `--version` prints, in a build without make, such as `cargo install`. Under
+//! make, deploy/env.sh has already set that variable.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Grows whenever the clone's commit changes.
+/// Git appends to this file whenever `HEAD` moves, so cargo watches it to know when to run this script again.
 const HEAD_LOG: &str = "../../../.git/logs/HEAD";
 
 fn main() {

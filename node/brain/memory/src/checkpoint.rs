@@ -1,11 +1,13 @@
-//! Checkpoints: a snapshot on the disk, either whole or not at all.
+//! Saves the brain's snapshot (its index of a commit) as a *checkpoint*, from which the service loads it later. A crash
+//! leaves either the whole checkpoint or none of it, because a write takes these steps:
 //!
 //! ```text
 //!   partial/{snapshot, manifest} ─ sync ─▶ rename to NUMBER ─ sync ─▶ replace CURRENT ─ sync ─▶ remove older ones
 //! ```
 //!
-//! `CURRENT` names the latest checkpoint and the previous one, each with the digest of its manifest. The manifest has the
-//! digest of the snapshot. Only one process may write to a folder.
+//! Each checkpoint is a numbered folder. The file `CURRENT` has one line for the latest checkpoint and one for the
+//! previous one, each with the folder's number and the digest of its manifest. The manifest has the digest of the
+//! snapshot. Only one process may write to a folder. Each call of `reach` marks a point at which tests inject a crash.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -33,7 +35,7 @@ struct Manifest {
 /// A checkpoint whose digests are verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The generation of its snapshot.
+    /// The generation of its snapshot: a number that rises with each snapshot that the brain publishes.
     pub generation: u64,
     /// The journal's position when the ingest began.
     pub position: u64,
@@ -66,6 +68,7 @@ impl Checkpoints {
         Ok(String::from_utf8_lossy(&current).lines().find_map(|it| self.verified(it)))
     }
 
+    /// The checkpoint that a line of `CURRENT` refers to. `None` if a file is unreadable or a digest does not match.
     fn verified(&self, line: &str) -> Option<Checkpoint> {
         let (number, digest) = line.split_once(' ')?;
         let number: u64 = number.parse().ok()?;
@@ -95,9 +98,9 @@ impl Checkpoints {
         let number = previous.as_ref().map_or(1, |it| it.number + 1);
         let partial = self.folder.join(PARTIAL);
         let whole = self.folder.join(number.to_string());
-        // A crash can have left these, and a damaged checkpoint can have this number.
+        // Either folder may exist already: a crash may have left it, or a damaged checkpoint may have the same number.
         remove_folder(&partial).and_then(|()| remove_folder(&whole))?;
-        // Free the space again if the disk is full.
+        // If the write fails, for example on a full disk, remove the partial folder to free its space.
         write_folder(&partial, snapshot, &manifest).inspect_err(|_| drop(remove_folder(&partial)))?;
         reach("brain.checkpoint.rename");
         fs::rename(&partial, &whole).map_err(FileError::io("rename", &partial))?;
@@ -129,7 +132,7 @@ pub(crate) fn remove_folder(folder: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Removes the numbered folders but for `kept`. The next call removes what this one could not.
+/// Removes all numbered folders except those in `kept`. Ignores errors, because the next call tries again.
 pub(crate) fn prune(folder: &Path, kept: &[u64]) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let number = entry.file_name().to_str().and_then(|it| it.parse().ok());

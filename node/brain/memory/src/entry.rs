@@ -1,4 +1,5 @@
-//! The one shape of all records, and their signatures.
+//! The format that all kinds of records share (notes, locks, promotions and so on), and how a record is signed and
+//! verified. A record passes through three types. Here *sealed* means signed by the author, not encrypted.
 //!
 //! ```text
 //!   Remember ─▶ brain: draft (Body) ─▶ author: sign (Sealed) ─▶ brain: verify and store (Entry)
@@ -26,9 +27,10 @@ const ANCHORS_MAX: usize = 32;
 const EVIDENCE_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 1_024;
 const SEALED_BYTES_MAX: usize = 256 << 10;
+/// How long a lock lasts by default.
 const LOCK_MINUTES: u32 = 60;
 const LOCK_MINUTES_MAX: u32 = 24 * 60;
-/// The digits of an id.
+/// A record's id is the first this many hexadecimal digits of the digest of its JSON.
 const ID_DIGITS: usize = 12;
 
 /// What an author signs, as JSON.
@@ -40,6 +42,7 @@ pub(crate) struct Body {
     pub(crate) author: String,
     pub(crate) time_ms: u64,
     pub(crate) text: String,
+    /// The places in the code that the record is about. Messages call them anchors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) pins: Vec<Pin>,
     /// The files and folders of a lock.
@@ -47,7 +50,7 @@ pub(crate) struct Body {
     pub(crate) paths: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) evidence: Vec<String>,
-    /// The id of the previous revision.
+    /// The id of the earlier record that this one supersedes, continues, settles, promotes or rejects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) of: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,7 +58,7 @@ pub(crate) struct Body {
     /// How long a lock lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) minutes: Option<u32>,
-    /// The query of a perspective, and its commit.
+    /// In a perspective (a saved query): the kind of query, and the commit that it runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) query: Option<(Query, String)>,
     /// In a promotion or a rejection: the note, with its author's signature.
@@ -63,17 +66,17 @@ pub(crate) struct Body {
     pub(crate) note: Option<String>,
 }
 
-/// A text without a byte-order mark, carriage returns and surrounding blanks.
+/// Removes a byte-order mark and surrounding white space from `text`, and turns CRLF line ends into LF.
 pub(crate) fn plain_text(text: &str) -> String {
     text.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n")
 }
 
-/// How long the lock of a request lasts.
+/// The `minutes` of the requested record: the requested number, or else the default if the record is a lock.
 pub(crate) fn minutes_of(request: &Remember) -> Option<u32> {
     request.minutes.or((request.kind == Kind::Lock).then_some(LOCK_MINUTES))
 }
 
-/// Refuses a request over a limit, before any work.
+/// Refuses a record whose text, anchors or evidence exceed a limit. It is cheap, so callers run it before any work.
 pub(crate) fn check_sizes(text: &str, anchors: usize, evidence: &[String]) -> Result<(), Error> {
     at_most("bytes of text", text.len(), TEXT_BYTES_MAX)?;
     at_most("anchors", anchors, ANCHORS_MAX)?;
@@ -82,7 +85,8 @@ pub(crate) fn check_sizes(text: &str, anchors: usize, evidence: &[String]) -> Re
 }
 
 impl Body {
-    /// Whether this is a promotion or a rejection. Those are in the shared store.
+    /// Whether this is an *audit*: a promotion, which shares a note with all repositories, or a rejection, which
+    /// withdraws or refuses that. Audits are kept in the shared store.
     pub(crate) fn is_audit(&self) -> bool {
         matches!(self.kind, Kind::Promotion | Kind::Rejection)
     }
@@ -95,7 +99,7 @@ impl Body {
         serde_json::json!(self).to_string()
     }
 
-    /// Checks that the members fit the kind and the limits.
+    /// Checks that the record has exactly the fields that its kind allows, and that they are within the limits.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         use Kind::{Lock, Note, Perspective, Promotion, Reply, Soul, Trail};
         check_sizes(&self.text, self.pins.len() + self.paths.len(), &self.evidence)?;
@@ -103,10 +107,11 @@ impl Body {
         let mut names = self.paths.iter().chain([&self.author]);
         names.try_for_each(|it| at_most("bytes in a name", it.len(), NAME_BYTES_MAX))?;
         let kind = self.kind;
-        let may_be_silent =
+        let may_lack_text =
             matches!(kind, Lock | Soul | Promotion | Trail) || matches!(self.query, Some((Query::Context, _)));
+        // Each rule is a condition that must hold, and the end of the error message if it does not.
         let rules = [
-            (may_be_silent || !self.text.is_empty(), "needs a text"),
+            (may_lack_text || !self.text.is_empty(), "needs a text"),
             (kind != Trail || !self.pins.is_empty(), "needs the visited anchors"),
             (kind != Soul || self.pins.len() == 1, "needs exactly one document"),
             (kind != Lock || (!self.paths.is_empty() && self.minutes.is_some()), "needs files or folders"),
@@ -169,9 +174,10 @@ impl Sealed {
 pub(crate) struct Entry {
     pub(crate) id: String,
     pub(crate) body: Body,
-    /// A carry-forward has no signature: the journal proves it.
+    /// The signed form. `None` for a note that an ended mission has carried forward: that text comes from the journal,
+    /// and needs no signature.
     pub(crate) sealed: Option<Sealed>,
-    /// The note of a promotion or a rejection.
+    /// In a promotion or a rejection: the note that it embeds, decoded.
     pub(crate) note: Option<Arc<Entry>>,
     terms: OnceLock<BTreeSet<String>>,
 }
@@ -198,7 +204,7 @@ impl Entry {
         })
     }
 
-    /// Decodes a record, and checks its signature and shape. The caller checks whose key has signed.
+    /// Decodes a record, and checks its signature and fields. The caller must check that the key belongs to the author.
     pub(crate) fn open(line: &[u8]) -> Result<Entry, Error> {
         let entry = Entry::decode(Sealed::parse(line)?)?;
         entry.verify()?;
@@ -214,36 +220,39 @@ impl Entry {
         self.note.as_deref().map_or(Ok(()), Entry::verify)
     }
 
+    /// The signed record as one line of text. Empty if the record is unsigned.
     pub(crate) fn line(&self) -> String {
         self.sealed.as_ref().map(Sealed::to_string).unwrap_or_default()
     }
 
-    /// The bytes that the author has signed.
+    /// The number of bytes that the author has signed.
     pub(crate) fn size(&self) -> u64 {
         self.sealed.as_ref().map_or(0, |it| it.body.len() as u64)
     }
 
-    /// The terms of the text and of the anchors.
+    /// The search terms in the text and in the anchors. They are computed on first use.
     pub(crate) fn terms(&self) -> &BTreeSet<String> {
         let texts = || self.body.pins.iter().map(Pin::spec).chain([self.body.text.clone()]);
         self.terms.get_or_init(|| texts().flat_map(|it| words::terms(&it)).collect())
     }
 }
 
-/// Signs the draft in `answer`, on the author's machine. The brain stores the record when it gets the result.
+/// Signs the draft in `answer`, and returns the request that makes the brain store it. Runs on the author's machine.
 ///
 /// # Errors
-/// [`Error::Refused`] if the draft says something else than `asked`.
+/// [`Error::Refused`] if the draft differs from what the author has requested in `asked`.
 pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) -> Result<Request, Error> {
     let is_as_asked = |body: &Body| {
-        let is_of =
+        let is_previous_id =
             |id: &String| id.parse::<ShortId>().is_ok_and(|id| body.of.as_ref().is_some_and(|it| id.matches(it)));
+        // The brain may fill in two things that the request omits: the soul record that a new one replaces, and
+        // anchors.
         body.kind == asked.kind
             && body.author == subject
             && body.minutes == minutes_of(asked)
             && body.text == plain_text(&asked.text)
             && body.evidence == asked.evidence
-            && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)
+            && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_previous_id)
             && (asked.on.is_empty() || asked.on.len() == body.pins.len() + body.paths.len())
     };
     let draft = answer.draft.as_deref().and_then(|it| serde_json::from_str(it).ok()).filter(is_as_asked);
@@ -253,7 +262,7 @@ pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) 
     Ok(Request::Signed(hex::encode(Sealed::new(&body, key).to_string())))
 }
 
-/// A signed note without anchors. It needs no snapshot.
+/// Builds and signs a note without anchors. Unlike a draft by the brain, this needs no snapshot.
 pub fn plain_note(repository: &str, author: &str, text: &str, now_ms: u64, key: &SigningKey) -> Sealed {
     let body = Body {
         repository: repository.to_owned(),

@@ -15,7 +15,7 @@ pub enum Error {
     /// The caller may not do this.
     #[error("{0}")]
     Refused(String),
-    /// The caller can see no record with this id.
+    /// No record with this id exists, or the caller may not see it.
     #[error("there is no record {0}")]
     NoRecord(String),
     /// An update names a revision that is not the latest.
@@ -24,7 +24,7 @@ pub enum Error {
         /// The id of the later revision.
         latest: String,
     },
-    /// A touched file has no valid mark.
+    /// A patch touches a file for which the caller has no valid proof mark.
     #[error("nothing was applied: {0}")]
     Unproven(String),
     /// A record or a backup is damaged.
@@ -39,7 +39,7 @@ pub enum Error {
     /// A file cannot be used.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The key of a clone cannot be used.
+    /// The key that signs a clone's records cannot be loaded or created.
     #[error(transparent)]
     Key(#[from] KeyError),
 }

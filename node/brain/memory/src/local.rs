@@ -1,4 +1,5 @@
-//! The brain of a clone. Its records, its key and its marks are in one folder.
+//! The brain as the command line runs it in a user's clone, without the service. One folder holds its records (such as
+//! notes), the key that signs them, and its proof marks.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +16,7 @@ use crate::organism::{Caller, Organism};
 use crate::patch::setting;
 use crate::store::{Store, lock};
 
-/// The name of the repository, and of a subject that has no other.
+/// The repository's name in a clone's records. Also the subject's name if no other name is known.
 const LOCAL: &str = "local";
 
 /// The records and marks of a clone. Several processes may use them at once.
@@ -37,7 +38,8 @@ impl Local {
         }
     }
 
-    /// Adds the blocks and missions of an organism. Its keys and maintainers do not apply to a clone.
+    /// Adds the blocks and missions of an organism. Its keys and maintainers do not apply to a clone, so `is_founded`
+    /// is turned off.
     #[must_use]
     pub fn with_organism(self, organism: Organism) -> Local {
         Local { organism: Organism { is_founded: false, ..organism }, ..self }
@@ -71,6 +73,7 @@ impl Local {
         };
         let answer = brain.answer(request, &caller, now_ms)?;
         match request {
+            // The first answer is only a draft. Sign it, and ask again to store it.
             Request::Remember(asked) => {
                 brain.answer(&sign(asked, &answer, &caller.subject, &self.key()?)?, &caller, now_ms)
             }
@@ -78,8 +81,9 @@ impl Local {
         }
     }
 
+    /// Loads the folder's signing key, and creates it on first use.
     fn key(&self) -> Result<SigningKey, Error> {
-        let _turn = lock(&self.folder, "author.lock")?;
+        let _lock = lock(&self.folder, "author.lock")?;
         let path = self.folder.join("author.key");
         Ok(if path.exists() { keys::load_key(&path) } else { keys::create_key(&path, &mut world::rng()) }?)
     }

@@ -1,4 +1,5 @@
-//! Keeps proof marks, and says why one is void.
+//! Stores proof marks, and checks whether a mark is still valid. `prove` adds a mark when it has shown an agent what
+//! depends on a file. `apply` uses the mark up when it commits that agent's change of the file.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -16,12 +17,13 @@ const FILE: &str = "marks.json";
 /// The unused proof marks of one brain. The default keeps them in memory, so a restart voids them.
 #[derive(Debug, Default)]
 pub struct Marks {
+    /// The marks, if there is no `folder`.
     held: Mutex<Vec<Mark>>,
     folder: Option<PathBuf>,
 }
 
 impl Marks {
-    /// The marks of a clone, where each command is a process.
+    /// Keeps the marks in a file in `folder`. A clone needs this, because each command there is a new process.
     pub fn in_folder(folder: &Path) -> Marks {
         Marks { folder: Some(folder.to_owned()), ..Marks::default() }
     }
@@ -30,12 +32,12 @@ impl Marks {
         let Some(folder) = &self.folder else {
             return Ok(self.held.lock().unwrap_or_else(PoisonError::into_inner).clone());
         };
-        // A damaged file has no marks.
+        // A missing or damaged file is treated as an empty list.
         let bytes = file::read_if_exists(&folder.join(FILE))?;
         Ok(bytes.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default())
     }
 
-    /// Runs `work` as the only user of the marks. Its changes count only if it succeeds.
+    /// Runs `work` with exclusive access to the marks. Its changes are kept only if it succeeds.
     pub(crate) fn change<R>(&self, work: impl FnOnce(&mut Vec<Mark>) -> Result<R, Error>) -> Result<R, Error> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &self.folder else {
@@ -44,7 +46,7 @@ impl Marks {
             *held = marks;
             return Ok(result);
         };
-        let _turn = lock(folder, "marks.lock")?;
+        let _lock = lock(folder, "marks.lock")?;
         let mut marks = self.all()?;
         let result = work(&mut marks)?;
         file::replace_file(&folder.join(FILE), serde_json::json!(marks).to_string().as_bytes(), Access::Private)?;
@@ -52,17 +54,18 @@ impl Marks {
     }
 }
 
-/// Whether two marks are of one agent for one file. The brain keeps only the later one.
+/// Whether two marks are for the same agent and the same file. The brain keeps only the later of two such marks.
 pub(crate) fn is_same_slot(one: &Mark, other: &Mark) -> bool {
     one.agent == other.agent && one.path == other.path
 }
 
-/// Why no mark in `held` matches `new`, the mark that `prove` would give now. `None` if a mark matches.
+/// Returns the reason why `held` has no valid mark for a file, or `None` if it has one. The held mark is compared with
+/// `new`, the mark that `prove` would give for that file now.
 pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
     let Some(mark) = held.iter().find(|it| is_same_slot(it, new)) else {
         return Some("you have no mark for it");
     };
-    // All marks last equally long, so the difference of their ends is the held mark's age.
+    // All marks last equally long, so the difference between their expiry times is the held mark's age.
     let age = new.expires.checked_sub(mark.expires);
     let differences = [
         (mark.digest != new.digest, "the file has changed since your mark"),

@@ -1,10 +1,13 @@
-//! The service's folder for one store, and the migration that brings the records of a backup into it.
+//! The folder in which the service keeps one store of records, and the *migration* that imports a backup into it when
+//! the service starts. Each version of the store is a numbered subfolder, and the file `CURRENT` has the number of the
+//! version in use. A migration builds the next version in these phases:
 //!
 //! ```text
 //!   planned ─ copy store and backup into a new folder ─▶ copied ─ compare ─▶ verified ─ replace CURRENT ─▶ switched
 //! ```
 //!
-//! The old store is only read, and stays until the next migration. The file `MIGRATION` has the plan and its phase.
+//! The old store is only read, and stays until the next migration. The file `MIGRATION` has the plan and its phase, so
+//! that a migration can resume after a crash. Each call of `reach` marks a point at which tests inject a crash.
 
 #[cfg(test)]
 mod tests;
@@ -39,10 +42,10 @@ pub enum MigrationError {
     /// `CURRENT` is damaged, or its store is gone.
     #[error("{} names no store", .0.display())]
     NoStore(PathBuf),
-    /// The store or the backup is not the one that the plan names.
+    /// The store or the backup has changed since the plan was made.
     #[error("the records have changed since the migration was planned")]
     Void,
-    /// The copy lacks a record, or has another one.
+    /// The new store lacks a record, or has a record that its sources lack.
     #[error("the copy of the records differs from their source")]
     Differs,
 }
@@ -70,10 +73,10 @@ impl ProcessError for MigrationError {
     }
 }
 
-/// The input of a migration.
+/// Identifies the inputs of a migration: the old store's records and the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The folder of the old store.
+    /// The number of the old store's folder.
     from: u64,
     records: u64,
     records_digest: String,
@@ -89,6 +92,7 @@ enum Phase {
     Switched,
 }
 
+/// The content of the file `MIGRATION`.
 #[derive(Serialize, Deserialize)]
 struct Progress {
     plan: Plan,
@@ -97,14 +101,14 @@ struct Progress {
     added: u64,
 }
 
-/// A locked folder with numbered stores, of which `CURRENT` names one.
+/// A locked folder with numbered stores, of which `CURRENT` names the one in use.
 pub struct StoreFolder(DataFolder);
 
 impl StoreFolder {
-    /// Locks the folder. A new one gets an empty store.
+    /// Locks the folder. If the folder is new, creates an empty store in it.
     ///
     /// # Errors
-    /// [`MigrationError`] if another process has the folder, or if the disk fails.
+    /// [`MigrationError`] if another process has locked the folder, or if the disk fails.
     pub fn lock(path: &Path) -> Result<StoreFolder, MigrationError> {
         let folder = StoreFolder(DataFolder::open(path)?);
         if !folder.path(CURRENT).exists() && !folder.path(MIGRATION).exists() {
@@ -119,10 +123,12 @@ impl StoreFolder {
         self.0.path().join(name.to_string())
     }
 
+    /// Opens the store with this number, and creates it if it does not exist.
     fn store(&self, number: u64) -> Result<Store, MigrationError> {
         Ok(Store::over(RedbStore::open(DataFolder::open(&self.path(number))?)?)?)
     }
 
+    /// Makes the store with this number the current one.
     fn switch(&self, number: u64) -> Result<(), FileError> {
         file::sync_folder(&self.path(number))?;
         file::replace_file(&self.path(CURRENT), number.to_string().as_bytes(), Access::Private)
@@ -134,7 +140,7 @@ impl StoreFolder {
         number.filter(|it| self.path(it).exists()).ok_or_else(|| MigrationError::NoStore(self.path(CURRENT)))
     }
 
-    /// Opens the current store. No migration runs until it is dropped.
+    /// Opens the current store. While the returned store is open, a migration fails.
     ///
     /// # Errors
     /// [`MigrationError`] if the store is open already, missing or damaged.
@@ -157,12 +163,14 @@ impl StoreFolder {
         })
     }
 
+    /// Saves the migration's progress in the file `MIGRATION`.
     fn record(&self, plan: &Plan, phase: Phase, added: u64) -> Result<(), FileError> {
         let progress = serde_json::json!(Progress { plan: plan.clone(), phase, added });
         file::replace_file(&self.path(MIGRATION), progress.to_string().as_bytes(), Access::Private)
     }
 
-    /// What an interrupted run of this plan has added to its finished copy.
+    /// If an interrupted run of this plan has finished the copy, returns how many records the backup added to it.
+    /// `None` means that the copy must still be made.
     fn copied_before(&self, plan: &Plan) -> Option<u64> {
         let progress: Progress = serde_json::from_slice(&file::read_file(&self.path(MIGRATION)).ok()?).ok()?;
         (progress.plan == *plan && matches!(progress.phase, Phase::Copied | Phase::Verified)).then_some(progress.added)
@@ -178,15 +186,16 @@ impl StoreFolder {
         if self.plan_for(&old, backup)? != *plan {
             return Err(MigrationError::Void);
         }
-        let kept = old.backup()?;
+        let old_records = old.backup()?;
         let added = match self.copied_before(plan) {
             Some(added) => added,
-            None => self.copy(plan, &kept, backup)?,
+            None => self.copy(plan, &old_records, backup)?,
         };
         reach("brain.migration.verify");
-        // A restore counts the records that it adds. If the copy is complete, restoring either source adds none.
+        // `restore` returns the number of records that it adds. If the copy is complete, restoring either source adds
+        // none.
         let new = self.store(to)?;
-        if new.summary()?.records != plan.records + added || new.restore(&kept)? + new.restore(backup)? > 0 {
+        if new.summary()?.records != plan.records + added || new.restore(&old_records)? + new.restore(backup)? > 0 {
             self.record(plan, Phase::Planned, 0)?;
             return Err(MigrationError::Differs);
         }
@@ -199,13 +208,14 @@ impl StoreFolder {
         Ok(added)
     }
 
-    fn copy(&self, plan: &Plan, kept: &[u8], backup: &[u8]) -> Result<u64, MigrationError> {
+    /// Builds the new store from the old store's records and the backup. Returns how many records the backup has added.
+    fn copy(&self, plan: &Plan, old_records: &[u8], backup: &[u8]) -> Result<u64, MigrationError> {
         reach("brain.migration.plan");
         self.record(plan, Phase::Planned, 0)?;
         reach("brain.migration.copy");
         remove_folder(&self.path(plan.from + 1))?;
         let new = self.store(plan.from + 1)?;
-        new.restore(kept)?;
+        new.restore(old_records)?;
         if new.summary()?.digest != plan.records_digest {
             return Err(MigrationError::Differs);
         }

@@ -1,4 +1,5 @@
-//! The facts of an organism that a brain needs, and the caller of a request.
+//! What the brain needs to know about the organism (blocks, missions, subjects) and about the caller of a request. This
+//! crate calls no node, so the service or the command line reads these facts from the journal and passes them in.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,17 +12,20 @@ use crate::error::Error;
 /// What the journal says about one repository. The default is a clone without an organism.
 #[derive(Clone, Default)]
 pub struct Organism {
-    /// Whether there is an organism. Without one, every caller is a maintainer and every key counts.
+    /// Whether the organism's maintainers and keys apply. If not, as in a clone, every caller is a maintainer and every
+    /// key is accepted.
     pub is_founded: bool,
     /// The ratified blocks.
     pub blocks: Vec<Block>,
-    /// The open missions, and the ended ones that have a carry-forward. Oldest first.
+    /// The open missions, and the ended missions that have left notes for later ones. Oldest first.
     pub missions: Vec<Mission>,
-    /// The subjects whose notes need no verification.
+    /// The subjects with extra rights over records. For example, their notes can be shared without a check by a second
+    /// subject. These are the organism's persons.
     pub maintainers: BTreeSet<String>,
     /// The keys of each subject.
     pub keys: BTreeMap<String, Vec<PublicKey>>,
-    /// The served paths of every repository. They decide whether its shared notes are shown.
+    /// The served paths of each repository, by its name. A shared note is shown only if its own repository serves the
+    /// note's files.
     pub served: BTreeMap<String, Paths>,
 }
 
@@ -32,7 +36,7 @@ pub struct Mission {
     pub id: String,
     /// The subjects that work in it.
     pub agents: Vec<String>,
-    /// Where it stands, in one line.
+    /// Its progress, as one line of text.
     pub position: String,
     /// When it has ended, in milliseconds since 1970.
     pub ended_at: Option<u64>,
@@ -47,7 +51,7 @@ pub struct Caller {
     pub subject: String,
     /// The mission that the caller works in. Default: the subject's latest open mission.
     pub mission: Option<String>,
-    /// Whether the caller has another clone than the brain. `apply` then answers with a pack.
+    /// Whether the caller works in a different clone from the brain's. `apply` then sends the new commit as a git pack.
     pub is_remote: bool,
 }
 
@@ -64,6 +68,8 @@ impl Organism {
         self.missions.iter().any(|it| it.id == mission && it.ended_at.is_none())
     }
 
+    /// The open mission that the caller has asked for, or else the caller's latest open mission. `None` if the caller
+    /// works in no mission. Fails if the caller asks for a mission that it does not work in.
     pub(crate) fn mission_of(&self, caller: &Caller) -> Result<Option<&Mission>, Error> {
         let mut open =
             self.missions.iter().rev().filter(|it| it.ended_at.is_none() && it.agents.contains(&caller.subject));

@@ -1,4 +1,7 @@
-//! Applies a patch with a temporary index and temporary objects. The repository does not change, and nothing of it runs.
+//! Runs git for the `apply` request: puts a patch on top of a commit, and creates the new commit.
+//!
+//! Git works with a temporary index and a temporary folder for objects. So the repository does not change, and none of
+//! its hooks or filters run. The new commit is returned as a git pack, which `receive` unpacks into the caller's clone.
 
 use std::io::{self, Seek, Write};
 use std::process::Command;
@@ -12,7 +15,8 @@ use crate::error::{Error, at_most};
 /// The most bytes of a patch.
 pub const PATCH_BYTES_MAX: usize = 1 << 20;
 const FILES_MAX: usize = 256;
-/// With these settings of a clone, git would write beside the temporary index, or change the patch.
+/// Overrides of the clone's git settings. With other values, git could write files other than the temporary index, or
+/// change the patch.
 const SETTINGS: [&str; 5] = [
     "core.splitIndex=false",
     "core.sparseCheckout=false",
@@ -32,7 +36,7 @@ pub(crate) struct Patched<'a> {
 /// A file that differs from the base.
 pub(crate) struct Difference {
     pub(crate) path: String,
-    /// The blob in the base.
+    /// The id of the file's blob in the base. `None` if the patch adds the file.
     pub(crate) old: Option<String>,
     pub(crate) is_deleted: bool,
 }
@@ -45,10 +49,12 @@ fn first_line(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
 }
 
+/// Splits the output of a git command with `-z` at its zero bytes.
 fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
     output.split(|it| *it == 0).filter(|it| !it.is_empty())
 }
 
+/// Returns `path` as text, or refuses it if it is outside the served paths.
 fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
     let path = path_text(path);
     if !paths.permits(&path) {
@@ -72,15 +78,18 @@ impl<'a> Patched<'a> {
         let folder = tempfile::tempdir().map_err(io_error("create a temporary folder"))?;
         let info = folder.path().join("objects/info");
         file::create_private_folder(&info)?;
+        // Through the file `alternates`, git reads the repository's objects, but writes only to the temporary folder.
         let objects = repository.common_dir().join("objects");
         file::create_file(&info.join("alternates"), objects.as_os_str().as_encoded_bytes(), Access::Private)?;
         let mut patched = Patched { repository, base: base.to_string(), tree: String::new(), folder };
-        // Check the names first: a failure must say nothing about a file that is not served. Only the reversed patch
-        // lists the sources of renames and copies.
+        // Check the file names before applying the patch, because git's errors must reveal nothing about a file that is
+        // not served. List the patch in both directions: only the reversed patch lists the sources of renames and
+        // copies.
         for direction in ["--no-reverse", "--reverse"] {
             let listing = patched.apply(&["--numstat", "-z", direction], &patch)?;
             at_most("files in the patch", records(&listing).count(), FILES_MAX)?;
             for record in records(&listing) {
+                // A record has added lines, deleted lines and path, separated by tabs. A binary file's counts are `-`.
                 let path = permitted(paths, record.splitn(3, |it| *it == b'\t').last().unwrap_or_default())?;
                 if record.starts_with(b"-") {
                     return Err(Error::Invalid(format!("{path} is binary: commit it with git")));
@@ -104,14 +113,16 @@ impl<'a> Patched<'a> {
     }
 
     fn run(&self, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
-        self.finish(self.git(), arguments, input)
+        self.run_with(self.git(), arguments, input)
     }
 
-    fn finish(&self, mut git: Command, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
-        let stage =
+    /// Runs `git` with `arguments`, and with `input` as its standard input. Returns its standard output.
+    fn run_with(&self, mut git: Command, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
+        let fill_with_input =
             |mut file: std::fs::File| file.write_all(input.as_bytes()).and_then(|()| file.rewind()).map(|()| file);
-        let stdin =
-            tempfile::tempfile_in(self.folder.path()).and_then(stage).map_err(io_error("write a temporary file"))?;
+        let stdin = tempfile::tempfile_in(self.folder.path())
+            .and_then(fill_with_input)
+            .map_err(io_error("write a temporary file"))?;
         let output = git.args(arguments).stdin(stdin).output().map_err(io_error("start git"))?;
         if output.status.success() {
             Ok(output.stdout)
@@ -181,7 +192,7 @@ impl<'a> Patched<'a> {
                 .env(format!("GIT_{role}_DATE"), format!("@{seconds} +0000"));
         }
         let arguments = ["commit-tree", "--no-gpg-sign", "-p", &self.base, &self.tree];
-        let commit = first_line(&self.finish(git, &arguments, &format!("{message}\n"))?);
+        let commit = first_line(&self.run_with(git, &arguments, &format!("{message}\n"))?);
         let pack =
             self.run(&["pack-objects", "--quiet", "--revs", "--stdout"], &format!("{commit}\n^{}\n", self.base))?;
         Ok((commit, pack))

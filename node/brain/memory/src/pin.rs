@@ -1,4 +1,8 @@
-//! An anchor as a record stores it, and where its content is in a later snapshot.
+//! Finds the code that a record is about again, after the repository has changed.
+//!
+//! An *anchor* is a place in one commit (a file, a symbol or a range of lines) with the digest of its content. Here
+//! a *pin* is an anchor as a record stores it, with the extra data needed to follow content that has moved. A pin
+//! is *fresh* while its content is unchanged. A *spec* is a place as a user types it, such as `PATH:SYMBOL`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// The most places whose digest one search computes.
+/// The most other files in which a moved symbol is searched, and the most places in one file whose digest is computed.
 const CANDIDATES_MAX: usize = 16;
 
 /// An anchor, with what is needed to find its content again.
@@ -16,29 +20,34 @@ const CANDIDATES_MAX: usize = 16;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Pin {
     pub(crate) anchor: Anchor,
-    /// The blob of the file. It finds a renamed file.
+    /// The id of the file's git blob, by which the file is found after a rename.
     blob: String,
     extent: Extent,
 }
 
+/// Which part of its file a pin covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Extent {
     File,
     Symbol(String),
-    /// The sum of the hashes of the lines. It finds moved lines in one pass.
+    /// A range of lines, with the sum of their hashes. With that sum, one pass over the file finds the lines if they
+    /// move.
     Lines(u32),
 }
 
-/// Where the content of a pin is.
+/// The result of searching a snapshot for a pin's content.
 pub(crate) enum Found {
+    /// The content is unchanged, and is at this anchor.
     Fresh(Anchor),
-    /// The file is there, with other content.
+    /// The file exists, but the content was not found.
     Changed,
+    /// The file does not exist, and the content was not found elsewhere.
     Gone,
 }
 
-/// A path relative to the top of the repository, in its plain spelling.
+/// Normalises a path relative to the top of the repository. Fails if the path is absolute or empty, leaves the
+/// repository, or has a control character.
 pub(crate) fn plain_path(path: &str) -> Result<String, Error> {
     let is_relative = !path.trim().starts_with('/') && !path.contains(char::is_control);
     let plain = kinds::join("", path.trim()).filter(|it| is_relative && !it.is_empty());
@@ -54,6 +63,7 @@ fn hash(line: &str) -> u32 {
 
 /// The ranges of `length` lines whose hashes have this sum.
 fn ranges_with_sum(text: &str, length: u32, sum: u32) -> Vec<Lines> {
+    // `sums[n]` is the sum of the hashes of the first n lines, so the sum of a range is a difference of two entries.
     let mut sums = vec![0_u32];
     for line in text.lines() {
         sums.push(sums[sums.len() - 1].wrapping_add(hash(line)));
@@ -87,12 +97,14 @@ impl Pin {
         }
     }
 
-    /// The files that the pin is about, without reading one. `blobs` has the paths of the files that matter.
+    /// The paths at which the pin's content may be, found without reading any file: the original path, the new path of
+    /// a renamed file, and the only file that defines the pinned symbol. `blobs` maps blob ids to paths for the files
+    /// that the caller is interested in. A rename is detected only among those files.
     pub(crate) fn files<'a>(&'a self, view: &'a View<'_>, blobs: &BTreeMap<String, &'a str>) -> Vec<&'a str> {
-        let own = view.snapshot.find(&self.anchor.path);
+        let original_file = view.snapshot.find(&self.anchor.path);
         let mut files = vec![self.anchor.path.as_str()];
-        files.extend(blobs.get(&self.blob).filter(|_| own.is_none()));
-        let is_unchanged = own.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
+        files.extend(blobs.get(&self.blob).filter(|_| original_file.is_none()));
+        let is_unchanged = original_file.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
         if let Extent::Symbol(name) = &self.extent
             && !is_unchanged
             && let Ok([only]) = view.snapshot.definitions(name).as_deref()
@@ -102,7 +114,8 @@ impl Pin {
         files
     }
 
-    /// The same file, symbol or lines in this snapshot.
+    /// Pins the same file, symbol or lines again in the snapshot of `view`. A file or symbol may have changed, but a
+    /// range of lines must be unchanged.
     pub(crate) fn renewed(&self, view: &View<'_>) -> Result<Pin, Error> {
         match (self.find(view)?, &self.extent) {
             (Found::Fresh(anchor), _) => {
@@ -115,21 +128,24 @@ impl Pin {
         }
     }
 
-    /// Searches the content in its file. A symbol may also have moved to another file, and a file may have a new name.
+    /// Searches the snapshot of `view` for the pinned content. Looks in the original file, and also follows a renamed
+    /// file and a symbol that has moved to another file.
     pub(crate) fn find(&self, view: &View<'_>) -> Result<Found, Error> {
         let files = view.snapshot.files();
         let has_blob = |file: &FileId| files[*file].blob.to_string() == self.blob;
-        let own = view.snapshot.find(&self.anchor.path);
-        if let Some(file) = own.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
+        let original_file = view.snapshot.find(&self.anchor.path);
+        // If the whole file is unchanged, under its original name or a new one, no search is needed.
+        if let Some(file) = original_file.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
             let commit = view.commit();
             let path = files[file].path.clone();
             return Ok(Found::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
         }
-        let mut searched = Vec::from_iter(own);
+        let mut searched = Vec::from_iter(original_file);
         if let Extent::Symbol(name) = &self.extent {
-            // While its own file defines the symbol, an old copy elsewhere must not keep the pin fresh.
+            // Search other files only if the original file lacks the symbol. Otherwise an old copy elsewhere would keep
+            // the pin fresh although the symbol has changed.
             let defining = view.snapshot.definitions(name)?;
-            if !own.is_some_and(|it| defining.contains(&it)) {
+            if !original_file.is_some_and(|it| defining.contains(&it)) {
                 searched.extend(defining.into_iter().take(CANDIDATES_MAX));
             }
         }
@@ -138,12 +154,13 @@ impl Pin {
                 return Ok(Found::Fresh(anchor));
             }
         }
-        Ok(if own.is_some() { Found::Changed } else { Found::Gone })
+        Ok(if original_file.is_some() { Found::Changed } else { Found::Gone })
     }
 
+    /// Searches one file for the pinned content, beginning with the places nearest to the original lines.
     fn find_in(&self, view: &View<'_>, file: FileId) -> Result<Option<Anchor>, Error> {
         let text = view.text(file)?;
-        let old = self.anchor.lines;
+        let original_lines = self.anchor.lines;
         let mut candidates: Vec<Option<Lines>> = match &self.extent {
             Extent::File => vec![None],
             Extent::Symbol(name) => {
@@ -151,11 +168,11 @@ impl Pin {
                 symbols.filter(|it| it.name == *name).map(|it| Some(it.lines)).collect()
             }
             Extent::Lines(sum) => {
-                let length = old.last.saturating_sub(old.first).saturating_add(1);
+                let length = original_lines.last.saturating_sub(original_lines.first).saturating_add(1);
                 ranges_with_sum(&text, length, *sum).into_iter().map(Some).collect()
             }
         };
-        candidates.sort_by_key(|lines| lines.map(|it| it.first.abs_diff(old.first)));
+        candidates.sort_by_key(|lines| lines.map(|it| it.first.abs_diff(original_lines.first)));
         let anchor_of = |lines| view.anchor_in(&Place { file, lines, name: None }, &text);
         Ok(candidates.into_iter().take(CANDIDATES_MAX).map(anchor_of).find(|it| it.digest == self.anchor.digest))
     }

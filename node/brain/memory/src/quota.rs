@@ -1,4 +1,7 @@
 //! Limits the bytes that one subject adds to a store. Opening, restoring and importing a store ignore the quota.
+//!
+//! A *withdrawal* is a record that releases a lock, or rejects the promotion of a note. It is accepted even over the
+//! quota, so that a subject with a full quota can still end its locks and promotions.
 
 use std::sync::Arc;
 
@@ -7,16 +10,18 @@ use redlatch_brain_model::record::Kind;
 use crate::entry::Entry;
 use crate::error::Error;
 
-/// How much larger than the record that it ends a withdrawal may be.
+/// A withdrawal may be this many bytes larger than the record that it withdraws.
 const WITHDRAWAL_EXTRA_BYTES: u64 = 1_024;
 
-/// Whether `entry` releases a lock or rejects a promotion. A record has one successor, so withdrawals are bounded.
+/// Whether `entry` is a withdrawal of `previous`, and is small enough. Withdrawals cannot fill the store, because only
+/// one record can follow `previous`.
 fn withdraws(entry: &Entry, previous: &Entry) -> bool {
-    let ends = match (entry.body.kind, previous.body.kind) {
+    let ends_previous = match (entry.body.kind, previous.body.kind) {
+        // A revision with 0 minutes releases a lock.
         (Kind::Lock, Kind::Lock) => entry.body.minutes == Some(0) && previous.body.minutes != Some(0),
         kinds => kinds == (Kind::Rejection, Kind::Promotion),
     };
-    ends && entry.size() <= previous.size() + WITHDRAWAL_EXTRA_BYTES
+    ends_previous && entry.size() <= previous.size() + WITHDRAWAL_EXTRA_BYTES
 }
 
 /// Refuses a record that would take its author over the quota, unless the record is a withdrawal.

@@ -1,4 +1,7 @@
-//! The store of all records. It only grows, and the number of its records is its revision.
+//! Stores the brain's signed records, such as notes, and writes and restores backups of them.
+//!
+//! A store only grows, and the number of its records is its *revision*. The service keeps its stores open. In a clone,
+//! each call locks and opens the store's folder, because several commands may run at once.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -14,7 +17,7 @@ use crate::entry::{Entry, Sealed};
 use crate::error::Error;
 use crate::quota;
 
-/// The key is the revision, and the value is the printed [`Sealed`].
+/// The table of records. A row's key is the revision that added the record, and its value is the printed [`Sealed`].
 const RECORDS: Table = Table("brain-records");
 /// The start of a backup. The number of records and their digest follow.
 const BACKUP_HEADER: &str = "redlatch-brain-backup/1";
@@ -23,7 +26,7 @@ pub const BACKUP_BYTES_MAX: u64 = 1 << 30;
 
 /// The records of one revision, oldest first.
 pub(crate) type Entries = Arc<Vec<Arc<Entry>>>;
-/// Writes records durably, after this many older ones.
+/// Writes records durably. The first argument is the number of records that are already stored.
 type Append = Box<dyn Fn(u64, &[Arc<Entry>]) -> Result<(), StoreError> + Send>;
 
 /// The authored records of a brain, or the shared ones of all brains.
@@ -37,8 +40,9 @@ enum Backing {
     Folder(PathBuf),
 }
 
+/// An open store, with a copy of all its records in memory.
 struct Open {
-    /// A writer holds this lock during the sync. Readers never take it.
+    /// A writer holds this lock while the disk syncs. Readers never take it, so they do not wait for the disk.
     append: Mutex<Append>,
     entries: RwLock<Entries>,
 }
@@ -52,7 +56,7 @@ pub struct Summary {
     pub digest: String,
 }
 
-/// Waits for the lock of a file. Closing the file releases it.
+/// Locks the file `name` in `folder`, and waits if it is locked already. Dropping the returned file releases the lock.
 pub(crate) fn lock(folder: &Path, name: &str) -> Result<File, Error> {
     file::create_private_folder(folder)?;
     let path = folder.join(name);
@@ -88,7 +92,9 @@ impl Open {
         self.entries.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Stores the records that `choose` returns for the latest revision. Returns the revision before and after.
+    /// Calls `choose` with all stored records, and appends the records that it returns. No other writer runs in
+    /// between.
+    /// Returns the revisions before and after.
     fn extend(
         &self,
         choose: impl FnOnce(&[Arc<Entry>]) -> Result<Vec<Arc<Entry>>, Error>,
@@ -107,7 +113,8 @@ impl Open {
     }
 }
 
-/// Whether `stored`, which has the id of `entry`, is the same record.
+/// Whether `entry` is stored already. `stored` is the stored record with the same id, if there is one. Fails if that
+/// record has other content, which means that two ids collide.
 fn is_stored(entry: &Entry, stored: Option<&Arc<Entry>>) -> Result<bool, Error> {
     match stored {
         Some(it) if it.body != entry.body => {
@@ -140,8 +147,8 @@ impl Store {
         Ok(Store { backing: Backing::Open(Open::new(disk)?), quota_bytes: u64::MAX })
     }
 
-    /// The records in a folder that several short processes use. Each call opens the folder in its turn, and only a write
-    /// creates it.
+    /// The records in a folder that several short-lived processes share. Each call waits for a lock, and then opens the
+    /// folder. Only a write creates the folder.
     pub fn in_folder(folder: &Path) -> Store {
         Store { backing: Backing::Folder(folder.to_owned()), quota_bytes: u64::MAX }
     }
@@ -156,7 +163,7 @@ impl Store {
         match &self.backing {
             Backing::Open(open) => work(open),
             Backing::Folder(folder) => {
-                let _turn = lock(folder, "TURN")?;
+                let _lock = lock(folder, "TURN")?;
                 let open = Open::in_folder(folder)?;
                 work(&open)
             }
@@ -170,7 +177,8 @@ impl Store {
         }
     }
 
-    /// Stores a verified record if `check` accepts the latest revision. A repeat changes nothing. Returns the revision.
+    /// Stores a record that the caller has verified, and returns the store's revision. `check` gets all stored records,
+    /// and can refuse the new one. If the record is stored already, nothing is checked and nothing changes.
     pub(crate) fn insert(
         &self,
         entry: &Arc<Entry>,
@@ -218,10 +226,10 @@ impl Store {
         Ok([header].into_iter().chain(lines).map(|it| it + "\n").collect::<String>().into_bytes())
     }
 
-    /// Adds the records of a backup that this store lacks, all or none. Returns their number.
+    /// Adds those records of a backup that this store lacks, and returns their number. On an error, no record is added.
     ///
     /// # Errors
-    /// [`Error::Damaged`] if a signature is not valid or a record is missing, and if the disk fails.
+    /// [`Error::Damaged`] if a signature is not valid or a record is missing. Another error if the disk fails.
     pub fn restore(&self, backup: &[u8]) -> Result<u64, Error> {
         let text = str::from_utf8(without_byte_order_mark(backup)).ok().filter(|it| it.starts_with(BACKUP_HEADER));
         let mut lines =

@@ -1,4 +1,8 @@
-//! The commands that judge a whole repository: `documents`, `blocks` and `bench`.
+//! The arguments and the output of the brain's commands that examine a whole repository.
+//!
+//! `documents` checks what the documents cite, and its report is a `Truth`. `blocks` compares the code with the
+//! ratified blocks and suggests new blocks, and its report is an `Xray`. `bench` measures the brain itself. It turns a
+//! clone's past commits into *tasks*: questions whose right answer is known from the history.
 
 use std::ffi::OsString;
 use std::io;
@@ -51,7 +55,7 @@ impl Blocks {
     }
 }
 
-/// The reports of an answer. It is empty if the answer has none.
+/// Formats the reports in an answer: on documents, on blocks, and on what has gone stale. Empty if there is no report.
 pub(super) fn text(answer: &Answer) -> String {
     let truth = answer.truth.iter().map(truth_text);
     let garden = answer.garden.map(|it| format!("{it}\n"));
@@ -141,6 +145,7 @@ impl Pinned {
         Ok(Pinned { name: escape::line(&name.to_string_lossy()), repository, head })
     }
 
+    /// Opens `DIR` or `DIR@COMMIT`. If a path with exactly this name exists, its `@` is part of the name.
     fn named(spec: &str, at: Option<&str>) -> Result<Pinned, Failure> {
         match spec.rsplit_once('@').filter(|_| !Path::new(spec).exists()) {
             Some((folder, commit)) => Pinned::open(Path::new(folder), Some(commit)),
@@ -148,6 +153,7 @@ impl Pinned {
         }
     }
 
+    /// Runs a benchmark on this clone, and prints its progress.
     fn measure<T>(&self, work: impl FnOnce(bench::Bench<'_>) -> Result<T, graph::Error>) -> Result<T, Failure> {
         let progress = |done: usize, total: usize| {
             if done.is_multiple_of(PROGRESS_STEPS) {
@@ -165,19 +171,19 @@ fn failure(error: graph::Error) -> Failure {
 
 impl Bench {
     pub(super) fn run(self, source: &Source, common: &Common) -> Done {
-        let own = || Pinned::open(&source.repo, source.at.as_deref());
+        let open_clone = || Pinned::open(&source.repo, source.at.as_deref());
         if self.part.is_some() && (!self.clones.is_empty() || self.unrelated.is_some() || self.against.is_some()) {
             return Err(Failure::new(ExitCode::Usage, "`speed` and `digests` take no CLONE, --unrelated or --against")
                 .hint("name the clone with --repo"));
         }
         match self.part {
             None => common.print(&Printed(self.quality(source)?), |it| it.0.to_string()),
-            Some(Part::Speed) => common.print(&Printed(speed(&own()?, self.tasks)?), |it| it.0.to_string()),
+            Some(Part::Speed) => common.print(&Printed(speed(&open_clone()?, self.tasks)?), |it| it.0.to_string()),
             Some(Part::Cost { every }) => {
-                common.print(&Printed(own()?.measure(|it| it.cost(every))?), |it| format!("{:?}\n", it.0))
+                common.print(&Printed(open_clone()?.measure(|it| it.cost(every))?), |it| format!("{:?}\n", it.0))
             }
             Some(Part::Digests) => {
-                let digests = own()?.measure(|it| it.digests(self.tasks.into()))?;
+                let digests = open_clone()?.measure(|it| it.digests(self.tasks.into()))?;
                 if let Some(first) = digests.different.first() {
                     let text = format!(
                         "{} of {} commits have two digests, first {first}",
@@ -194,6 +200,7 @@ impl Bench {
         }
     }
 
+    /// Measures how often the brain's answers are right, in each clone.
     fn quality(&self, source: &Source) -> Result<Report, Failure> {
         let earlier = self.against.as_deref().map(earlier_runs).transpose()?.unwrap_or_default();
         let named = self.clones.iter().map(|it| Pinned::named(it, source.at.as_deref()));
@@ -204,6 +211,8 @@ impl Bench {
         let unrelated = self.unrelated.as_deref().map(|it| Pinned::named(it, None)).transpose()?;
         let mut runs = Vec::new();
         for (clone, next) in clones.iter().zip(clones.iter().cycle().skip(1)) {
+            // An unrelated project supplies questions that have no answer in this clone. By default it is the next
+            // clone.
             let other = unrelated.as_ref().or((clones.len() > 1).then_some(next));
             runs.push(clone.measure(|bench| {
                 let other = other.map(|it| bench::Bench { repository: &it.repository, head: it.head, ..bench });
@@ -229,6 +238,7 @@ fn earlier_runs(path: &Path) -> Result<Vec<Run>, Failure> {
     Ok(earlier.runs)
 }
 
+/// Runs the speed benchmark. Queries and cost measurements start this program as a new process, with a temporary cache.
 fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
     let cache = tempfile::tempdir()
         .map_err(|it| Failure::new(ExitCode::Error, format!("cannot create a temporary folder: {it}")))?;

@@ -1,4 +1,6 @@
-//! Fits a question and its answer to the caller's clone: to its folder, its revisions, and its files that have not landed.
+//! Adapts a question or its answer to the caller, for the brain's command line. It handles three cases: the caller is a
+//! verifier, the target of `impact` is a git revision, or the caller's clone has work that has not landed and that the
+//! service therefore cannot see.
 
 use redlatch_brain_graph::{Folder, Repository};
 use redlatch_brain_model::{Answer, HitKind, Impact, Limit, LimitKind, Request};
@@ -9,14 +11,16 @@ use crate::local::{self, Checkout};
 const UNSEEN: &str = "the service sees only what has landed, and your clone lacks its commit: run `git fetch` and ask \
                       again, or add --local";
 
-/// Lists the unconfirmed files among the hits. A verifier judges only hits, and prefers a false alarm to a missed file.
+/// Moves the unconfirmed files, which a change may reach but need not, into the answer's hits. A verifier looks only at
+/// hits, and prefers a false alarm to a missed file.
 pub(super) fn for_verifier(answer: &mut Answer) {
-    // An unconfirmed way to a listed file is the shorter one.
+    // If a file is in both lists, keep the unconfirmed entry, because its chain of dependencies is the shorter one.
     answer.hits.retain(|hit| answer.unconfirmed.iter().all(|it| it.anchor.path != hit.anchor.path));
     answer.hits.append(&mut answer.unconfirmed);
 }
 
-/// Asks a question. `impact REVISION` is about that commit's change, unless a symbol has exactly this name.
+/// Passes `request` to `ask`. If the target of `impact` is a git revision, asks about that commit's change instead. A
+/// symbol with exactly the same name takes precedence over the revision.
 pub(super) fn with_revisions(
     folder: &Folder<'_>,
     request: Request,
@@ -29,7 +33,8 @@ pub(super) fn with_revisions(
     let Some(change) = folder.change_of(name) else {
         return ask(request);
     };
-    if name != "HEAD" && name.chars().all(|it| it.is_alphanumeric() || it == '_') {
+    let may_be_symbol = name != "HEAD" && name.chars().all(|it| it.is_alphanumeric() || it == '_');
+    if may_be_symbol {
         let mut answer = ask(request)?;
         if answer.hits.iter().any(|it| it.kind == HitKind::Target && it.name.as_deref() == Some(name)) {
             let text = format!("{name} is also a commit: for its change, ask about {change}");
@@ -40,7 +45,9 @@ pub(super) fn with_revisions(
     ask(Request::Impact(Impact { target: change, limit }))
 }
 
-/// The service knows only landed commits. If the clone has more, the clone answers, with the records of the service.
+/// Corrects the service's answer, `served`, for work that has not landed, since the service knows only landed commits.
+/// If the clone has further commits or uncommitted changes, returns the clone's own answer together with the service's
+/// records (notes and locks). For `prove`, it adds the clone's hits to the service's answer instead.
 pub(super) fn with_own_files(
     clone: &Checkout,
     request: &Request,
@@ -55,7 +62,7 @@ pub(super) fn with_own_files(
     }
     let is_dirty = clone.work_tree().is_dirty();
     let mut served = match served {
-        // The service refuses lines and documents that only the work tree has.
+        // The service refuses a question about lines or documents that exist only in the work tree, so ask the clone.
         Err(failure) if is_dirty && failure.code == ExitCode::Usage && matches!(request, Context(_) | Documents(_)) => {
             let mut answer = ask_clone(request)?;
             answer.limits.push(lag(format!("the notes of the service are missing: {}", failure.text)));
@@ -64,26 +71,30 @@ pub(super) fn with_own_files(
         other => other?,
     };
     match (is_ahead(clone.repository(), &served.commit), is_dirty) {
+        // The service has seen everything that the clone has.
         (Some(false), false) => {}
-        // Usually the clone is only behind, but a pushed commit need not have landed.
+        // The clone lacks the service's commit, but has no unpushed work. Usually it is only behind. Add a warning
+        // anyway, because a pushed commit need not have landed.
         (None, false) if is_pushed(clone.repository()) => served.limits.push(lag(UNSEEN.to_owned())),
-        // This may be a clone of another repository.
+        // The clone lacks the service's commit, and has work of its own. It may be a clone of another repository, so
+        // keep the service's answer, but lower its verdict.
         (None, _) => redlatch_brain_graph::doubt(request, &mut served, UNSEEN.to_owned()),
         _ if matches!(request, Prove(_)) => return local::widen_proof(served, ask_clone),
         _ => {
-            let mut own = ask_clone(request)?;
+            let mut from_clone = ask_clone(request)?;
             let text = format!(
                 "your clone has answered; the service has chosen the notes and locks for commit {:.12}",
                 served.commit
             );
             let is_about_records = |it: &Limit| it.kind == LimitKind::DegradedPersistence;
-            own.limits.extend(served.limits.into_iter().filter(is_about_records).chain([lag(text)]));
-            return Ok(Answer { records: served.records, mission: served.mission, soul: served.soul, ..own });
+            from_clone.limits.extend(served.limits.into_iter().filter(is_about_records).chain([lag(text)]));
+            return Ok(Answer { records: served.records, mission: served.mission, soul: served.soul, ..from_clone });
         }
     }
     Ok(served)
 }
 
+/// A *limit* (a caveat on an answer) which says that the answer has not seen the latest state.
 fn lag(text: String) -> Limit {
     Limit { kind: LimitKind::Lag, text }
 }
@@ -94,7 +105,7 @@ fn is_ahead(clone: &Repository, landed: &str) -> Option<bool> {
     Some(clone.run(&["merge-base", "--is-ancestor", "HEAD", &landed], &[]).is_err())
 }
 
-/// Whether a remote branch has `HEAD`.
+/// Whether a remote-tracking branch contains `HEAD`.
 fn is_pushed(clone: &Repository) -> bool {
     clone.run(&["rev-list", "-1", "HEAD", "--not", "--remotes", "--"], &[]).is_ok_and(|it| it.is_empty())
 }

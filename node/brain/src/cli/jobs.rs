@@ -1,4 +1,5 @@
-//! The command `jobs`.
+//! The arguments and the output of `redlatch brain jobs`. A *job* is a background task in which the brain's service
+//! fetches a repository's branch and indexes it.
 
 use clap::Args;
 use redlatch_brain_model::job::{self, Job};

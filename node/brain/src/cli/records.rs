@@ -1,4 +1,5 @@
-//! The commands for records, proof marks and patches, and the text of their answers.
+//! The brain's commands for records, proof marks and patches, and the text of their answers. A *record* is something
+//! that an author signs and the brain keeps, such as a note or a lock. The help of each command explains its kind.
 
 use std::path::{Path, PathBuf};
 
@@ -144,6 +145,7 @@ pub(crate) enum Backups {
 impl Records {
     /// The request of this command.
     pub(crate) fn request(self) -> Result<Request, Failure> {
+        // `on` lists the places that a record is about, and `of` is the id of the earlier record that it follows.
         let record = |kind, text, on, of| Remember { kind, text, on, of, ..Remember::default() };
         let about = |kind, id, text| record(kind, text, Vec::new(), Some(id));
         Ok(Request::Remember(match self {
@@ -164,6 +166,7 @@ impl Records {
             // Renewing a lock for 0 minutes releases it.
             Records::Unlock { id } => Remember { minutes: Some(0), ..about(Kind::Lock, id, String::new()) },
             Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
+            // The remaining commands write no record, so their request is not a `Remember`.
             Records::Recall { what, all } => return Ok(recall(what, all)),
             Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
             Records::Apply { patch, message } => {
@@ -173,13 +176,14 @@ impl Records {
     }
 }
 
+/// The request of `recall`. `what` is read as the name of a kind if possible, and otherwise as an id.
 fn recall(what: Option<String>, all: bool) -> Request {
     let kind = what.as_deref().and_then(kind_named);
     let id = what.filter(|_| kind.is_none());
     Request::Recall(Recall { id, kind, all })
 }
 
-/// The kind that a word names, also in the plural.
+/// Parses the name of a kind of record, in the singular or the plural. `mailbox` is another word for reports.
 fn kind_named(word: &str) -> Option<Kind> {
     let word = word.to_lowercase().replace("mailbox", "report").replace("replies", "reply");
     Kind::ALL.into_iter().find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
@@ -201,6 +205,7 @@ impl Backups {
             Backups::Backup { file } => {
                 let backup = local.store().backup()?;
                 file::create_file(&file, &backup, Access::Private)?;
+                // A backup has one header line, and then one line for each record.
                 let records = backup.iter().filter(|it| **it == b'\n').count() - 1;
                 Ok((format!("records in the backup: {records}\n"), json!({ "records": records })))
             }
@@ -241,8 +246,8 @@ fn time(seconds: u64) -> String {
 }
 
 fn record_lines(record: &Record) -> Vec<String> {
-    let has_state = record.state != State::Fresh || matches!(record.kind, Kind::Note | Kind::Trail);
-    let state = if has_state { format!(" ({})", record.state.word()) } else { String::new() };
+    let shows_state = record.state != State::Fresh || matches!(record.kind, Kind::Note | Kind::Trail);
+    let state = if shows_state { format!(" ({})", record.state.word()) } else { String::new() };
     let mut head = format!(
         "{} {}{state} by {}, {}",
         record.kind.word(),
@@ -254,7 +259,7 @@ fn record_lines(record: &Record) -> Vec<String> {
         head.extend(value.iter().map(|it| format!(", {label} {}", escape::value(it))));
     }
     head.extend(record.expires.iter().map(|it| format!(", until {}", time(*it))));
-    // The bar keeps a line of the text from passing for a line of the brain.
+    // Each line of the author's text begins with `|`, so that a reader cannot mistake it for the brain's own output.
     let mut lines = vec![head];
     lines.extend(escape::lines(&record.text).lines().map(|it| format!("  | {it}")));
     let places = record.anchors.iter().map(ToString::to_string).chain(record.paths.iter().cloned());

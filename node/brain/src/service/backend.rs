@@ -1,4 +1,6 @@
-//! The real work of a brain: its clone, its ingests, its checkpoints and its answers.
+//! `Disk`, the backend that does the service's blocking work for `runtime`. For each repository, it fetches the default
+//! branch into a bare clone, *ingests* the commit (reads it into an index, the snapshot), saves the snapshot as a
+//! checkpoint, and answers questions from it. Each published snapshot has a rising number, its *generation*.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -22,11 +24,11 @@ use super::stores::{SHARED, Stores, key_of};
 
 /// The only ref of a brain's clone.
 const FETCHED: &str = "refs/served";
-/// The default branch of a repository whose `HEAD` names a missing one, as after `git init --bare`.
+/// The branch to follow if a repository's `HEAD` points to a branch that does not exist, as after `git init --bare`.
 const MAIN: &str = "refs/heads/main";
-/// How often a running git looks whether its job is cancelled.
+/// How often the service checks, while git runs, whether the job has been cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The job's deadline ends git earlier.
+/// Only an upper bound for one git command. In practice the job's deadline cancels git earlier.
 const GIT_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
 const GIT_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
@@ -51,7 +53,7 @@ pub(super) struct Ingested {
     position: u64,
 }
 
-/// One request, with the facts of its moment.
+/// One request, with its caller and the facts about the organism that were read for it.
 pub(super) struct Question {
     pub(super) repository: String,
     pub(super) request: Request,
@@ -67,9 +69,9 @@ pub(super) struct Disk {
     pub(super) stores: Stores,
     /// The journal's latest position.
     pub(super) position: AtomicU64,
-    /// The default branch of each repository that has been asked for it.
+    /// The default branch of each repository, once an ingest has looked it up.
     branches: Mutex<BTreeMap<String, String>>,
-    /// The proof marks, by repository. They outlive an eviction, and end with the process.
+    /// The proof marks, by repository. They stay when a snapshot is evicted from memory, and are lost at a restart.
     marks: Mutex<BTreeMap<String, Arc<Marks>>>,
 }
 
@@ -95,7 +97,8 @@ fn run(git: &Git, arguments: &[&str], is_cancelled: &AtomicBool) -> Result<Strin
     })
 }
 
-/// The default branch and its commit, from the output of `git ls-remote --symref`.
+/// The default branch and its commit, from the output of `git ls-remote --symref`. Falls back to `MAIN` if `HEAD` has
+/// no commit.
 fn default_branch(listed: &str) -> Option<(&str, ObjectId)> {
     let mut heads = listed.lines().filter_map(|it| it.strip_suffix("\tHEAD"));
     let branch = heads.clone().find_map(|it| it.strip_prefix("ref: "));
@@ -106,7 +109,8 @@ fn default_branch(listed: &str) -> Option<(&str, ObjectId)> {
 
 fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &AtomicBool) -> Result<(), String> {
     let run = |git: &Git, arguments: &[&str]| run(git, arguments, is_cancelled);
-    // A killed git leaves these. No other git writes here while this job runs.
+    // Remove the lock files that a killed git may have left. That is safe: no other git writes here while this job
+    // runs.
     for lock in ["config", "HEAD", "packed-refs", FETCHED] {
         drop(std::fs::remove_file(file::beside(&clone.join(lock), ".lock")));
     }
@@ -116,7 +120,7 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
     let refspec = format!("+{branch}:{FETCHED}");
     let options = ["fetch", "--quiet", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head"];
     run(&git.for_remote(), &[&options[..], &["--end-of-options", url, &refspec]].concat())?;
-    // A clone that is not packed is only slower.
+    // Ignore a failure of `gc`, because a clone that is not packed is only slower.
     drop(run(&git, &["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "--quiet"]));
     Ok(())
 }
@@ -146,7 +150,7 @@ impl Disk {
         Checkpoints::new(&self.data.join("checkpoints").join(key_of(name)))
     }
 
-    /// The repositories that an ingest has reached.
+    /// The repositories whose default branch an ingest has looked up.
     pub(super) fn fetched(&self) -> Vec<String> {
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
@@ -155,7 +159,8 @@ impl Disk {
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
-    /// Like [`Disk::answer`], from the gardener's latest count of this generation. `None` if that count is outdated.
+    /// Answers a `garden` request like [`Disk::answer`], but without a snapshot: it repeats the gardener's cached
+    /// counts of what has gone stale. `None` if no cached counts are valid for this generation and question.
     pub(super) fn repeat_counts(&self, question: &Question, generation: u64) -> Option<(Answer, u64)> {
         let Question { repository: name, organism, min_revision, .. } = question;
         let revision = self.stores.get(&key_of(name)).ok()?.revision().ok().filter(|it| it >= min_revision)?;
@@ -164,7 +169,7 @@ impl Disk {
         Some((self.gardener.repeat(name, &inputs)?, revision))
     }
 
-    /// Returns the answer, and a revision of the records that it includes.
+    /// Returns the answer, and a revision of the store. The answer reflects at least the records up to that revision.
     pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(Answer, u64), Failure> {
         let name = &question.repository;
         let store = self.stores.get(&key_of(name))?;
@@ -217,7 +222,8 @@ impl Backend for Disk {
                 checkpoint.generation,
             ))
         };
-        // Opening fails if another version has written the snapshot, or if the clone is gone.
+        // Opening fails if another version has written the snapshot, or if the clone is gone. Report no checkpoint
+        // then, so that an ingest builds the snapshot again.
         Ok(open().inspect_err(|error| tracing::warn!(repository = name, %error, "the snapshot is built again")).ok())
     }
 
@@ -257,6 +263,7 @@ impl Backend for Disk {
             },
         };
         let built = match graph::ingest(&repository, &plan) {
+            // The previous snapshot is damaged, so build the new one without it.
             Err(graph::Error::Corrupt) => graph::ingest(&repository, &Plan { previous: None, ..plan }),
             other => other,
         };

@@ -20,14 +20,14 @@ pub struct BrainConfig {
     pub genesis: PathBuf,
     /// The trust policy for verifying receipts.
     pub policy: PathBuf,
-    /// Folder in which the service keeps a current copy of all authored records. Empty: none.
+    /// Folder in which the service keeps a current copy of all authored records. If empty, it keeps no copy.
     #[serde(skip_serializing_if = "redlatch_client::config::is_unset")]
     pub backup: PathBuf,
     /// How many ingests and checkpoints run at the same time.
     pub workers: usize,
-    /// How many writes may wait in each brain.
+    /// How many writes may wait for each repository.
     pub queue: usize,
-    /// How many brains keep their snapshot in memory.
+    /// For how many repositories the service keeps the snapshot in memory.
     pub loaded_max: usize,
     /// How long a job may run, in seconds.
     pub job_seconds: u64,
@@ -67,16 +67,17 @@ impl Default for BrainConfig {
 }
 
 impl BrainConfig {
-    /// The part that a client needs. The service signs nothing, so it has no signing key.
+    /// The configuration with which the service calls the nodes as a client. The service signs nothing, so it has no
+    /// signing key.
     pub fn client(&self) -> ClientConfig {
-        let own = self.clone();
+        let config = self.clone();
         ClientConfig {
-            genesis: own.genesis,
-            policy: own.policy,
-            nodes: own.nodes,
-            state: own.data,
-            repositories: own.repositories,
-            tls: own.tls,
+            genesis: config.genesis,
+            policy: config.policy,
+            nodes: config.nodes,
+            state: config.data,
+            repositories: config.repositories,
+            tls: config.tls,
             ..ClientConfig::default()
         }
     }

@@ -1,6 +1,8 @@
-//! Counts what has gone stale after each ingest, and keeps the counts for the callers.
+//! The *gardener* counts what has gone stale in a repository: stale notes, broken citations in documents, and drift of
+//! blocks. It counts after each ingest, and caches the counts for `garden` requests.
 //!
-//! The count begins after the snapshot is published, so no ingest and no other question waits for it.
+//! Counting begins only after the new snapshot is *published*, which means that it answers questions. So no ingest and
+//! no other question waits for the counts. A repository is *evicted* when the service drops its snapshot from memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
@@ -17,7 +19,8 @@ use super::watch::Asker;
 
 /// How often the gardener looks for new snapshots.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long an answer is repeated. Afterwards a question retries a failed count, and an evicted brain fetches again.
+/// How long a cached answer is repeated. After this time a question takes the usual way again, which retries a count
+/// that has failed, and loads and fetches an evicted repository.
 const REPEAT_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// What the counts depend on.
@@ -32,6 +35,7 @@ pub(super) struct Inputs {
     pub(super) blocks: Vec<Block>,
 }
 
+/// A cached answer, with its inputs and its time.
 struct Counted {
     inputs: Inputs,
     answer: Answer,
@@ -59,11 +63,11 @@ impl Counted {
 #[derive(Default)]
 struct Slot {
     latest: Mutex<Option<Counted>>,
-    /// One count of a repository runs at a time.
+    /// Held while counting, so that only one call counts for this repository at a time.
     counting: Mutex<()>,
 }
 
-/// The latest counts, by repository. They outlive an eviction, and end with the process.
+/// The latest counts, by repository. They stay after an eviction, and are lost at a restart.
 #[derive(Default)]
 pub(super) struct Gardener(Mutex<BTreeMap<String, Arc<Slot>>>);
 
@@ -72,18 +76,19 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Gardener {
-    /// The latest answer, if it is recent and has these inputs. It needs no snapshot.
+    /// The cached answer, if it is recent and was computed from these inputs. This needs no snapshot.
     pub(super) fn repeat(&self, name: &str, inputs: &Inputs) -> Option<Answer> {
         let slot = Arc::clone(locked(&self.0).get(name)?);
         let latest = locked(&slot.latest);
         latest.as_ref()?.repeat(inputs, Monotonic::now())
     }
 
-    /// Counts what is outdated. While another call counts, it abstains at once.
+    /// Answers with all counts, and computes only those whose inputs have changed or that are unknown. If another call
+    /// is counting for this repository, does not wait, but answers with the verdict `Abstain`.
     pub(super) fn answer(&self, brain: &Brain<'_>, revision: u64) -> Result<Answer, Error> {
         let slot = Arc::clone(locked(&self.0).entry(brain.name.to_owned()).or_default());
-        let turn = slot.counting.try_lock();
-        if matches!(turn, Err(TryLockError::WouldBlock)) {
+        let counting_lock = slot.counting.try_lock();
+        if matches!(counting_lock, Err(TryLockError::WouldBlock)) {
             // Return no counts at all: a webhook would announce incomplete counts as news.
             let answer = brain.view.answer(Verdict::Abstain, "the brain is still counting: ask again");
             return Ok(Answer { garden: Some(Garden::default()), ..answer });
@@ -91,18 +96,20 @@ impl Gardener {
         let patterns = brain.paths.patterns().to_vec();
         let blocks = brain.organism.blocks.clone();
         let inputs = Inputs { generation: brain.view.generation, patterns, revision, blocks };
-        let known = locked(&slot.latest).as_ref().map(|it| it.still_valid(&inputs)).unwrap_or_default();
-        let answer = brain.garden(known, world::now_unix_ms())?;
+        let cached_counts = locked(&slot.latest).as_ref().map(|it| it.still_valid(&inputs)).unwrap_or_default();
+        let answer = brain.garden(cached_counts, world::now_unix_ms())?;
         *locked(&slot.latest) = Some(Counted { inputs, answer: answer.clone(), at: Monotonic::now() });
-        if let Some(counts) = answer.garden.filter(|it| *it != known) {
+        if let Some(counts) = answer.garden.filter(|it| *it != cached_counts) {
             tracing::info!(repository = brain.name, commit = answer.commit, %counts, "the gardener has counted");
         }
         Ok(answer)
     }
 }
 
-/// Counts each published snapshot once, until the future is dropped. After an early eviction, the next question counts.
+/// Counts once for each published snapshot, until the future is dropped. If a snapshot is evicted before this loop
+/// reaches it, the next `garden` request does the counting.
 pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
+    // For each repository, the generation of the last snapshot that was counted.
     let mut counted = BTreeMap::<String, u64>::new();
     loop {
         for name in runtime.backend().fetched() {
@@ -118,9 +125,9 @@ pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
             };
             let runtime = Arc::clone(runtime);
             let generation = published.generation;
-            // In a task of its own, a panic does not end the service.
+            // Count in a separate task, so that a panic does not end the service.
             match world::spawn(world::blocking(move || runtime.backend().answer(&published, &question))).await {
-                // A caller's count is running, possibly of an earlier snapshot.
+                // A caller's request is counting, possibly for an earlier snapshot. Try again in the next round.
                 Ok(Ok((answer, _))) if answer.verdict == Verdict::Abstain => continue,
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) => tracing::warn!(repository = name, error = failure.text, "the gardener has failed"),

@@ -1,4 +1,5 @@
-//! Shows the state of the brains as metrics, and as remarks of `/readyz`.
+//! Reports the state of the service's brains, one for each repository, as metrics and as remarks in `/readyz`. The
+//! runtime updates these whenever it advances its schedule.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,13 +19,14 @@ const LOADED: GaugeName = GaugeName::new("redlatch_brain_loaded_count");
 const WRITES: GaugeName = GaugeName::new("redlatch_brain_queued_writes_count");
 /// Brains in each troubled state. See docs/operate/brain.md#troubles. Labels: `state`.
 const TROUBLED: GaugeName = GaugeName::new("redlatch_brain_troubled_count");
-/// Time before the start: an ingest waits for a worker, a read for a snapshot, and a write also for earlier writes.
-/// Labels: `kind`.
+/// How long work has waited to start. An ingest waits for a worker, a read for a snapshot, and a write for a snapshot
+/// and for earlier writes. Labels: `kind`.
 const WAITS: HistogramName = HistogramName::new("redlatch_brain_wait_seconds");
 /// Age of the oldest job that has not started, or 0. See docs/operate/brain.md#jobs.
 const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_milliseconds");
 const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
 
+/// The name of a troubled state, and the test whether a brain is in that state.
 type Trouble = (&'static str, fn(&Status) -> bool);
 
 const TROUBLES: [Trouble; 3] = [
@@ -33,7 +35,7 @@ const TROUBLES: [Trouble; 3] = [
     ("ingest_failed", |it| it.is_failing),
 ];
 
-/// Measures a wait until it is dropped, so the wait of a caller that gives up counts too.
+/// Records the time from its creation until it is dropped. So the wait of a caller that gives up is recorded too.
 pub(super) struct Wait {
     histogram: Histogram,
     started: Monotonic,
@@ -47,7 +49,8 @@ impl Drop for Wait {
 
 pub(super) struct Health {
     metrics: Registry,
-    /// It is always met: one troubled brain must not take the others out of service.
+    /// The readiness condition. Troubles only add remarks to it, and never fail it: one troubled brain must not take
+    /// the others out of service.
     condition: Condition,
     loaded: Gauge,
     writes: Gauge,
@@ -85,13 +88,14 @@ impl Health {
         Wait { histogram: waits.clone(), started: Monotonic::now() }
     }
 
-    /// A job of this brain has just started.
+    /// Records how long each request for an ingest has waited. Call it when a job of this brain has just started.
     pub(super) fn count_waits(&self, brain: &Status, now_ms: u64) {
         for ticket in brain.tickets.iter().filter(|it| it.is_running()) {
             self.ingest_waits.observe_span(Duration::from_millis(ticket.waited_ms(now_ms)));
         }
     }
 
+    /// Updates the gauges, and the remarks in `/readyz`.
     pub(super) fn show(&self, brains: &BTreeMap<String, Status>, now_ms: u64) {
         let waiting = brains.values().flat_map(|it| it.tickets.iter()).filter(|it| it.is_waiting());
         self.oldest_wait.set(waiting.map(|it| it.waited_ms(now_ms)).max().unwrap_or(0));

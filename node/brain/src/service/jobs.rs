@@ -1,4 +1,7 @@
-//! Answers requests about jobs. These requests wait for no snapshot and no writer, and the answers name no file.
+//! The service's side of `redlatch brain jobs`: lists, starts and cancels ingests of a repository. What the caller sees
+//! as a job is a *ticket*, one request for an ingest (see `tickets`).
+//!
+//! These requests do not wait for a snapshot or for writes, and their answers contain no file names.
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_brain_model::job::{Job, Jobs};
@@ -8,7 +11,7 @@ use super::runtime::{Backend, Runtime};
 use super::schedule::{Kind, Status};
 use super::tickets::{CancelError, Ticket};
 
-/// The end of a message that names the job which a caller waits for. Empty without such a job.
+/// The suffix ` (job ID)` for a message, with the oldest job that has not ended. Empty if all jobs have ended.
 pub(super) fn mention(status: &Status) -> String {
     status.tickets.iter().find(|it| it.is_open()).map(|it| format!(" (job {})", it.id)).unwrap_or_default()
 }
@@ -35,7 +38,8 @@ fn job_of(ticket: &Ticket, status: &Status, now_ms: u64) -> Job {
     }
 }
 
-/// Answers a subject that has the repository in its scope.
+/// Answers a request about the jobs of the repository `name`. The listener has checked that `subject` has this
+/// repository in its scope.
 pub(super) fn answer<B: Backend>(
     runtime: &Runtime<B>,
     name: &str,
@@ -61,6 +65,7 @@ pub(super) fn answer<B: Backend>(
     let now_ms = runtime.now_ms();
     let listed = status.tickets.iter().filter(|it| match id {
         Some(id) => it.id == id,
+        // List all open jobs, and the ended jobs of the service and of this subject.
         None => it.is_open() || it.caller.as_deref().is_none_or(|caller| caller == subject),
     });
     let jobs = Vec::from_iter(listed.map(|it| job_of(it, &status, now_ms)));

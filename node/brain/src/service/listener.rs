@@ -1,4 +1,7 @@
-//! Answers agents and persons, each only about the repositories in its scope.
+//! The gRPC endpoint of the brain's service. It answers agents and persons, each only about the repositories in its
+//! scope. For each request, it gets current facts from the nodes, checks the caller, and passes the request to
+//! `runtime`.
+//! It also adds *limits* to the answer: caveats, for example that the answer is about an older commit.
 
 use std::sync::Arc;
 
@@ -21,7 +24,7 @@ use super::watch::Asker;
 
 /// The largest request. JSON can make a patch of 1 MiB six times as long.
 pub(super) const REQUEST_BYTES_MAX: usize = 7 << 20;
-/// When a caller may try a full queue again, in milliseconds.
+/// How long a caller should wait before it retries, if the write queue is full or the snapshot is still being built.
 const QUEUE_RETRY_MS: u64 = 100;
 /// The `retry_after_ms` that tells a caller not to retry.
 const NO_RETRY: u64 = 0;
@@ -63,7 +66,8 @@ fn unanswered(refusal: Refusal, name: &str, status: &schedule::Status) -> Unansw
     }
 }
 
-/// The repository of a request, among those that the caller may read. The refusal does not tell whether another exists.
+/// Chooses the request's repository among the `permitted` ones. `named` is the name in the request, and may be empty if
+/// only one repository is permitted. A refusal does not reveal whether any other repository exists.
 fn choose<'a>(permitted: &[&'a str], named: &str, subject: &str) -> Result<&'a str, Failure> {
     let refused = |what: &str| {
         Failure::new(ExitCode::Refused, format!("the brain serves {what} to {subject}"))
@@ -84,7 +88,8 @@ fn choose<'a>(permitted: &[&'a str], named: &str, subject: &str) -> Result<&'a s
     }
 }
 
-/// What the service knows about an answer's age and persistence.
+/// The limits for an answer about `commit`: that the commit is or may be outdated, and that its snapshot is not saved.
+/// `landed` is the commit that the journal has on the branch, if it has one.
 fn limits(commit: &str, landed: Option<&str>, status: &schedule::Status) -> Vec<Limit> {
     let lag = match landed {
         Some(landed) if landed != commit => {
@@ -107,9 +112,11 @@ impl Listener {
         Routes::new().service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
     }
 
-    /// Repeats the gardener's latest counts, unless the answer would need a limit.
+    /// Answers a `garden` request from the gardener's cached counts of what has gone stale. `None` if no cached answer
+    /// is valid, or if the answer would need a limit.
     ///
-    /// Each console polls the counts of all repositories. That must not load a brain, or displace one that agents use.
+    /// Each console polls the counts of all repositories. That polling must not load a snapshot into memory, or
+    /// displace a snapshot that agents use.
     async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(Answer, u64)> {
         let runtime = Arc::clone(&self.runtime);
         let status = self.runtime.status(&question.repository);

@@ -1,4 +1,5 @@
-//! The caller's side of the service. The caller signs its records here: the service never has its key.
+//! The client with which the command line calls the brain's service. The caller's records are signed here, on the
+//! caller's machine, so the service never has the caller's key.
 
 use std::time::Duration;
 
@@ -17,14 +18,15 @@ use super::listener::REQUEST_BYTES_MAX;
 
 /// How long one answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a refusal with a retry time is retried.
+/// How long to keep retrying while the service asks for a later retry.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
-/// Asks the service. `clone` receives the commit of an `apply`.
+/// Asks the service. To write a record, it asks twice: first for a draft, and then to store the signed draft. If
+/// `apply` has created a commit, that commit is unpacked into `clone`.
 ///
 /// # Errors
-/// [`Failure`] of the service, or if it does not answer.
+/// [`Failure`] if the service reports one, or does not answer.
 pub async fn ask(
     client: &Client,
     repository: Option<&str>,
@@ -83,6 +85,7 @@ async fn send(link: &Link, repository: &str, request: &Request, min_revision: u6
     }
 }
 
+/// The failure for a call that got no answer. A write's outcome is then unknown, unless it certainly had no effect.
 fn unreached(status: &Status, is_write: bool) -> Failure {
     let text = format!("the brain does not answer: {}", transport::status_text(status));
     match (NoAnswer::of(status), transport::failed(status)) {

@@ -1,7 +1,12 @@
-//! Carries out the schedule: workers, one writer for each brain, and reads on published snapshots.
+//! Carries out what `schedule` decides. It runs background *jobs* (load, ingest, checkpoint) on worker threads, and
+//! lets *calls*, the requests of agents and persons, use the snapshots.
 //!
-//! Git, parsers and disks are behind [`Backend`], so the simulated world runs this file as it is. The lock is never held
-//! during their work: health and reads do not wait for a job.
+//! A *brain* is the state for one repository. Its *source* is the repository's address and served paths.
+//! Its *published* snapshot is the index that answers calls now, and each new snapshot gets a higher *generation*
+//! number. Reads run in parallel, but the writes of one brain run one at a time.
+//!
+//! Git, parsers and disks are behind [`Backend`], so the simulated world runs this file as it is. The state's lock is
+//! never held while the backend works, so health checks and reads do not wait for a job.
 
 #[cfg(not(madsim))]
 #[cfg(test)]
@@ -34,13 +39,13 @@ pub trait Backend: Send + Sync + 'static {
     /// What calls read.
     type Snapshot: Send + Sync;
 
-    /// Whether a snapshot has exactly the paths of this source.
+    /// Whether a snapshot was built for exactly the served paths of this source.
     fn fits(snapshot: &Self::Snapshot, source: &Self::Source) -> bool;
 
-    /// The snapshot of the latest checkpoint, with its generation.
+    /// Loads the snapshot of the latest checkpoint, with its generation. `None` if there is no usable checkpoint.
     fn load(&self, name: &str) -> Result<Option<(Self::Snapshot, u64)>, String>;
 
-    /// The snapshot of the branch, or `None` if `previous` is current.
+    /// Fetches the branch, and builds its snapshot. Returns `None` if `previous` is still up to date.
     ///
     /// # Errors
     /// If the repository cannot be read, or soon after `is_cancelled` is set.
@@ -68,7 +73,9 @@ pub struct Published<B: Backend> {
     pub status: Status,
 }
 
+/// What the runtime holds for one brain.
 struct Slot<B: Backend> {
+    /// `None` if the repository is not served.
     source: Option<B::Source>,
     /// The published snapshot, and its generation.
     snapshot: Option<(Arc<B::Snapshot>, u64)>,
@@ -94,7 +101,7 @@ pub struct Runtime<B: Backend> {
     has_changed: Notify,
 }
 
-/// Counts an admitted call until it is dropped.
+/// A guard for a call that the schedule has admitted. Dropping it tells the schedule that the call has ended.
 struct Admitted<B: Backend> {
     runtime: Arc<Runtime<B>>,
     name: String,
@@ -133,6 +140,7 @@ impl<B: Backend> Runtime<B> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Changes the state under its lock, and wakes the loop that advances the schedule.
     fn change<R>(&self, work: impl FnOnce(&mut State<B>) -> R) -> R {
         let result = work(&mut self.lock());
         self.has_work.notify_one();
@@ -144,7 +152,8 @@ impl<B: Backend> Runtime<B> {
         u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Serves exactly these repositories. After the return, no call begins to read a snapshot of other paths.
+    /// Serves exactly these repositories from here on. Once this returns, no call begins to read a snapshot that was
+    /// built for other served paths.
     pub fn serve(&self, mut sources: BTreeMap<String, B::Source>) {
         self.change(|State { schedule, slots }| {
             for name in sources.keys() {
@@ -171,7 +180,7 @@ impl<B: Backend> Runtime<B> {
         self.change(|it| it.schedule.refresh(name));
     }
 
-    /// Asks for an ingest in the name of a subject. Returns the id of its ticket.
+    /// Asks for an ingest on behalf of a subject. Returns the id of the *ticket* that tracks this request.
     pub fn request(&self, name: &str, subject: &str) -> Result<u64, Refusal> {
         self.change(|it| it.schedule.request(name, subject, self.now_ms()))
     }
@@ -186,10 +195,10 @@ impl<B: Backend> Runtime<B> {
         self.lock().schedule.brains().get(name).cloned().unwrap_or_default()
     }
 
-    /// The snapshot that answers now, if there is one. This does not count as a use of the brain.
+    /// The snapshot that answers now. Unlike a call, this does not load the brain or protect it from eviction.
     ///
     /// # Errors
-    /// [`Refusal`] with the reason why there is none.
+    /// [`Refusal`] with the reason why there is no such snapshot.
     pub fn published(&self, name: &str) -> Result<Published<B>, Refusal> {
         let state = self.lock();
         let slot = state.slots.get(name).ok_or(Refusal::NotServed)?;
@@ -231,16 +240,16 @@ impl<B: Backend> Runtime<B> {
         })?;
         let admitted = Admitted { runtime: Arc::clone(self), name: name.to_owned(), access };
         let wait = self.health.begin_wait(access);
-        let turn = match access {
+        let writer_guard = match access {
             Access::Write => Some(writer.lock_owned().await),
             Access::Read => None,
         };
         let published = self.wait_for_snapshot(name).await?;
         drop(wait);
-        // Move both guards into the closure, because the work runs on after the caller has left.
+        // Move both guards into the closure, because the work continues even if the caller drops this future.
         Ok(world::blocking(move || {
             let admitted = admitted;
-            let _turn = turn;
+            let _writer_guard = writer_guard;
             work(&admitted.runtime.backend, &published)
         })
         .await)
@@ -266,6 +275,7 @@ impl<B: Backend> Runtime<B> {
         }
     }
 
+    /// Carries out the actions that the schedule has due now, and updates the metrics.
     fn advance(self: &Arc<Self>) {
         let mut state = self.lock();
         let now_ms = self.now_ms();
@@ -324,6 +334,7 @@ impl<B: Backend> Runtime<B> {
         });
     }
 
+    /// Reports a job's result to the schedule, and publishes the job's snapshot if the schedule accepts it.
     fn finish(&self, job: &Job, ended: Ended<B>) {
         let (outcome, snapshot) = ended.unwrap_or_else(|error| {
             tracing::warn!(job = job.id, kind = job.kind.word(), repository = job.brain, error, "a job has failed");

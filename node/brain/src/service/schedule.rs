@@ -1,11 +1,17 @@
-//! Decides which job runs, which result counts, who may queue, and which brain leaves memory. It is pure.
+//! The service's scheduler. It decides which job runs, whether a job's result is used, which calls are admitted, and
+//! which snapshot is *evicted* from memory. It does no I/O: `runtime` reports events, and carries out the actions.
+//!
+//! A *brain* is the state for one repository, and its *source* is the repository's address and served paths. A *call*
+//! is a request of an agent or person, and a *ticket* is a request for an ingest. The *published* snapshot answers
+//! calls, and each new snapshot gets a higher *generation* number. A brain moves through these states:
 //!
 //! ```text
 //!   evicted ─ load ─▶ clean ─ ingest ─▶ unsaved ─ checkpoint ─▶ clean ─ least recently used ─▶ evicted
 //!                                          └─ failed: degraded_persistence, serves on, retries
 //! ```
 //!
-//! A brain runs one job at a time. A late job keeps its worker until it ends, so the number of threads stays bounded.
+//! A brain runs one job at a time. A job that is past its deadline (*late*) keeps its worker until it ends, so the
+//! number of threads stays bounded.
 
 #[cfg(test)]
 mod tests;
@@ -22,13 +28,13 @@ pub const RETRY_PAUSE_MS: u64 = 5_000;
 /// The bounds of the service.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Jobs at the same time.
+    /// The most jobs that run at the same time.
     pub workers: usize,
-    /// Writes in one brain, including the running one.
+    /// The most writes that one brain admits, including the running write.
     pub queue: usize,
-    /// Brains in memory. Brains that cannot be evicted may exceed it.
+    /// The most brains in memory. The number is exceeded while too many brains cannot be evicted.
     pub loaded_max: usize,
-    /// The time of one job, in milliseconds.
+    /// How long one job may run, in milliseconds.
     pub job_ms: u64,
 }
 
@@ -65,14 +71,14 @@ pub struct Job {
     pub kind: Kind,
     /// When it becomes late.
     pub deadline_ms: u64,
-    /// The revision of the brain's source that an ingest needs at its end.
+    /// The revision of the brain's source when the job started. If it differs when an ingest ends, the result is stale.
     pub expected_revision: u64,
 }
 
 /// How a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The generation of the checkpoint, if there is one.
+    /// The load has ended. It has the checkpoint's generation, or `None` if there was no checkpoint.
     Loaded(Option<u64>),
     /// There is a new snapshot.
     Ingested,
@@ -89,13 +95,13 @@ pub enum Outcome {
 pub enum Verdict {
     /// Its snapshot answers from now on, with this generation.
     Publish(u64),
-    /// It counts, and has no snapshot.
+    /// The job has succeeded, but has no new snapshot to publish.
     Done,
     /// The source has changed meanwhile.
     Stale,
     /// The deadline has passed.
     Late,
-    /// The job is repeated after a pause.
+    /// The job has failed, and is repeated after a pause.
     Failed,
     /// Its callers have cancelled it.
     Cancelled,
@@ -125,12 +131,12 @@ pub enum Action {
     Evict(String),
 }
 
-/// Whether a call needs the brain's writer.
+/// Whether a call only reads, or also writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// It reads a snapshot.
     Read,
-    /// It waits in the queue.
+    /// It writes, so it waits in a queue until the brain's earlier writes have ended.
     Write,
 }
 
@@ -143,7 +149,7 @@ pub enum Refusal {
     QueueFull,
     /// The snapshot of the served paths is not built yet.
     Building,
-    /// There is no such snapshot, and the last attempt to build it has failed.
+    /// The served paths have no snapshot, and the last attempt to build it has failed.
     Failing,
 }
 
@@ -170,6 +176,7 @@ pub struct Status {
     pub writes: usize,
     /// The requests for ingests.
     pub tickets: Tickets,
+    /// Admitted calls, both reads and writes, that have not ended.
     calls: usize,
     /// Rises when the address or the served paths change.
     revision: u64,
@@ -178,11 +185,15 @@ pub struct Status {
     is_due: bool,
     /// Whether all tickets of the running ingest were cancelled while no other ticket waited.
     is_abandoned: bool,
+    /// Whether the runtime has already been told to cancel the running job.
     is_cancelled: bool,
+    /// The earliest time for the next load or ingest. A failure moves it into the future.
     ingest_at_ms: u64,
+    /// The earliest time for the next checkpoint.
     checkpoint_at_ms: u64,
-    /// Values of the schedule's counter.
+    /// The schedule's counter at the latest call. The brain with the lowest value is evicted first.
     last_call: u64,
+    /// The schedule's counter when the latest job started. The brain with the lowest value gets the next worker.
     last_job: u64,
 }
 
@@ -210,6 +221,7 @@ impl Status {
         is_saved && !has_work && self.job.is_none() && self.calls == 0
     }
 
+    /// Decides whether the result of a job is used. If it is, updates the published and saved generations.
     fn judge(&mut self, job: &Job, outcome: Outcome, now_ms: u64) -> Verdict {
         match (job.kind, outcome) {
             (Kind::Ingest, _) if self.is_abandoned => Verdict::Cancelled,
@@ -223,6 +235,7 @@ impl Status {
             }
             (Kind::Load, Outcome::Loaded(generation)) => {
                 self.is_loaded = true;
+                // The branch may have moved since the checkpoint.
                 self.is_due = true;
                 self.published = generation;
                 self.saved = generation;
@@ -243,7 +256,7 @@ impl Status {
 pub struct Schedule {
     limits: Limits,
     brains: BTreeMap<String, Status>,
-    /// Numbers calls, jobs and tickets.
+    /// Rises with each call, job and ticket. It supplies their ids and their order.
     counter: u64,
 }
 
@@ -253,7 +266,7 @@ impl Schedule {
         Schedule { limits, brains: BTreeMap::new(), counter: 0 }
     }
 
-    /// Gives only ids above `last`, so that an id of an earlier process names no job of this process.
+    /// Makes all ids greater than `last`, so that an id from before a restart cannot refer to a job of this process.
     #[must_use]
     pub fn with_ids_after(self, last: u64) -> Schedule {
         Schedule { counter: last, ..self }
@@ -274,7 +287,8 @@ impl Schedule {
         brain.ingest_at_ms = 0;
     }
 
-    /// The branch may have moved. A running ingest still counts, so frequent landings cannot starve the brain.
+    /// Asks for another ingest, because the branch may have moved. The result of a running ingest is still published.
+    /// Otherwise frequent landings could keep the brain from ever getting a new snapshot.
     pub fn refresh(&mut self, name: &str) {
         if let Some(brain) = self.brains.get_mut(name) {
             brain.is_due = true;
@@ -287,7 +301,8 @@ impl Schedule {
         Ok(brain.tickets.open(Some(subject), &mut self.counter, now_ms))
     }
 
-    /// Cancels a subject's own ticket. The ingest stops only if neither the service nor another subject needs one.
+    /// Cancels a subject's own ticket. The ingest stops only if neither the service nor another open ticket needs an
+    /// ingest.
     pub fn cancel(&mut self, name: &str, id: u64, subject: &str, now_ms: u64) -> Result<(), CancelError> {
         let brain = self.brains.get_mut(name).ok_or(CancelError::Unknown)?;
         brain.tickets.cancel(id, subject, now_ms)?;
@@ -318,7 +333,7 @@ impl Schedule {
         }
     }
 
-    /// A job has ended.
+    /// Records that a job has ended, and returns what becomes of its result.
     pub fn finish(&mut self, job: &Job, outcome: Outcome, now_ms: u64) -> Verdict {
         let brain = self.brains.get_mut(&job.brain);
         let Some(brain) = brain.filter(|it| it.job.as_ref() == Some(job)) else {
@@ -330,29 +345,31 @@ impl Schedule {
         let verdict = brain.judge(job, outcome, now_ms);
         brain.is_abandoned = false;
         brain.tickets.end(Ticket::is_running, verdict, now_ms);
+        // An ingest cannot start before the load succeeds, so the waiting tickets fail with the load.
         if job.kind == Kind::Load && verdict == Verdict::Failed {
             brain.tickets.end(Ticket::is_waiting, verdict, now_ms);
         }
         let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
-        let again_ms = if has_failed { now_ms + RETRY_PAUSE_MS } else { 0 };
+        let retry_at_ms = if has_failed { now_ms + RETRY_PAUSE_MS } else { 0 };
         if job.kind == Kind::Checkpoint {
             brain.is_degraded = has_failed;
-            brain.checkpoint_at_ms = again_ms;
+            brain.checkpoint_at_ms = retry_at_ms;
         } else {
             brain.is_failing = has_failed;
-            brain.ingest_at_ms = again_ms;
+            brain.ingest_at_ms = retry_at_ms;
             brain.is_due |= has_failed;
         }
         verdict
     }
 
-    /// Returns what is due at this time.
+    /// Returns the actions that are due at `now_ms`: cancel useless jobs, evict brains, and start jobs on free workers.
     pub fn advance(&mut self, now_ms: u64) -> Vec<Action> {
         let mut actions = Vec::new();
         for (name, brain) in &mut self.brains {
             if !brain.is_served {
                 brain.tickets.end(Ticket::is_waiting, Verdict::Stale, now_ms);
             } else if brain.is_due || (!brain.is_loaded && brain.calls > 0) {
+                // The service itself needs an ingest, so it opens a ticket without a caller.
                 brain.tickets.open(None, &mut self.counter, now_ms);
             }
             let Some(job) = &brain.job else { continue };
@@ -370,6 +387,8 @@ impl Schedule {
         actions
     }
 
+    /// Evicts the brains that are not served, and the least recently used ones beyond `loaded_max`. Skips a brain that
+    /// is busy or unsaved.
     fn evict(&mut self, actions: &mut Vec<Action>, now_ms: u64) {
         let mut loaded = Vec::from_iter(self.brains.iter_mut().filter(|(_, brain)| brain.is_loaded));
         loaded.sort_by_key(|(_, it)| Reverse((it.is_served, it.last_call)));
@@ -379,14 +398,14 @@ impl Schedule {
                 brain.is_due = false;
                 brain.is_failing = false;
                 brain.published = None;
-                // Only a failing brain is evicted while tickets wait.
+                // Tickets can still be waiting here only if the brain is failing, so they end as failed.
                 brain.tickets.end(Ticket::is_waiting, Verdict::Failed, now_ms);
                 actions.push(Action::Evict(name.clone()));
             }
         }
     }
 
-    /// Starts the job of the brain whose last job began longest ago.
+    /// Starts one job. Among the brains that have a job to run, it chooses the one whose last job began longest ago.
     fn start(&mut self, now_ms: u64) -> Option<Job> {
         let waiting = self.brains.iter_mut();
         let waiting = waiting.filter_map(|(name, it)| Some((it.next_job(now_ms)?, name, it)));

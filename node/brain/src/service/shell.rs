@@ -1,4 +1,5 @@
-//! Connects the service to the shell that all processes share.
+//! Starts, runs and stops the brain's service. It implements the trait `Service` for the *shell*: the common code of
+//! all redlatch services, which handles the command line, the configuration, logs and diagnostics.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -28,7 +29,7 @@ use super::watch::Watch;
 
 /// How often changed records are copied to the backup.
 const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
-/// Open calls of one subject.
+/// The most calls that one subject may have open at the same time.
 const CALLS_PER_CALLER_MAX: usize = 32;
 
 /// 1 if the last backup of the records has failed.
@@ -51,6 +52,7 @@ struct Process {
     _data: DataFolder,
 }
 
+/// Copies the records to the backup folder, and reports a failure in a metric and in `/readyz`.
 struct Backup {
     folder: PathBuf,
     condition: Condition,
@@ -102,6 +104,7 @@ impl Service for BrainService {
         if is_unset(&config.data) {
             return usage("`data` is not set".to_owned());
         }
+        // Each entry is a configuration key, its value, and its maximum.
         let numbers = [
             ("workers", config.workers as u64, 64),
             ("queue", config.queue as u64, 4_096),

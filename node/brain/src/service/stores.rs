@@ -1,10 +1,11 @@
-//! The service's stores of authored records, their backup and their import.
+//! Opens the service's stores of authored records (notes, locks and so on), backs them up, and imports backups. There
+//! is one store for each repository, and one for the notes that all repositories share.
 //!
 //! ```text
 //!   DATA/records/KEY/ ─ copy ─▶ BACKUP/KEY/DIGEST          DATA/import/KEY/FILE ─ migration ─▶ DATA/records/KEY/
 //! ```
 //!
-//! A key is the folder name of a repository, or [`SHARED`].
+//! A *key* identifies a store: it is the folder name of a repository, or [`SHARED`].
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,11 +21,13 @@ use redlatch_types::Digest;
 /// The key of the notes that all brains share. No repository has such a name.
 pub(super) const SHARED: &str = "_shared";
 
-/// The folder name of a repository. A name has no `+`, and begins with a letter or digit.
+/// The folder name of a repository. Keys cannot collide, because a repository's name has no `+`, and begins with a
+/// letter or digit.
 pub(super) fn key_of(repository: &str) -> String {
     repository.replace('/', "+")
 }
 
+/// An open store with its locked folder, or `None` until the store is first used.
 type Slot = Mutex<Option<(Arc<Store>, StoreFolder)>>;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -40,7 +43,7 @@ fn entries(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
 
 pub(super) struct Stores {
     folder: PathBuf,
-    /// The quota of each subject, in the stores that open from now on.
+    /// The quota of each subject. A change applies only to stores that are opened afterwards.
     pub(super) quota_bytes: u64,
     open: Mutex<BTreeMap<String, Arc<Slot>>>,
     /// The revision and the file of each store's latest copy in the backup.
@@ -48,7 +51,7 @@ pub(super) struct Stores {
 }
 
 impl Stores {
-    /// Migrates each file below `DATA/import`, and then removes it.
+    /// Creates the folders. Imports each backup file below `DATA/import` into its store, and then removes that file.
     pub(super) fn open(data: &Path) -> Result<Stores, Failure> {
         let folder = data.join("records");
         let import = data.join("import");
@@ -87,7 +90,9 @@ impl Stores {
         outcomes.into_iter().collect()
     }
 
-    /// Removes only a copy that this process has written. So a service that has lost its data destroys no backup.
+    /// Writes a backup of one store into `folder`, unless the store is empty or its latest copy is current. Then
+    /// removes the previous copy, but only if this process wrote it. So a service that has lost its data destroys no
+    /// backup.
     fn copy(&self, key: &str, folder: &Path) -> Result<(), Failure> {
         let store = self.get(key)?;
         let mut copies = locked(&self.copies);
@@ -108,6 +113,7 @@ impl Stores {
     }
 }
 
+/// Merges a backup file into the store in `folder`, and removes the file. Returns the number of added records.
 fn import_file(path: &Path, folder: &Path) -> Result<u64, Failure> {
     let backup = file::read_at_most(path, BACKUP_BYTES_MAX)?;
     let folder = StoreFolder::lock(folder)?;

@@ -1,4 +1,6 @@
-//! The requests for ingests of one brain. Callers see each ticket as a job. This module is pure.
+//! A *ticket* is one request for an ingest, in which the service fetches a repository's branch and indexes it.
+//! `redlatch brain jobs` shows each ticket as a job. The schedule keeps one list of tickets for each repository. This
+//! module does no I/O.
 //!
 //! ```text
 //!   waiting ─ an ingest starts ─▶ running ─ the ingest ends ─▶ done, stale, late or failed
@@ -17,9 +19,9 @@ const KEPT_PER_CALLER: usize = 16;
 pub struct Ticket {
     /// Unique in this process.
     pub id: u64,
-    /// The subject that has asked. `None` is the service.
+    /// The subject that has asked. `None` if the service itself has asked.
     pub caller: Option<String>,
-    /// How it has ended.
+    /// How it has ended. `None` while it is waiting or running.
     pub verdict: Option<Verdict>,
     opened_ms: u64,
     started_ms: Option<u64>,
@@ -72,7 +74,8 @@ impl Tickets {
         self.0.iter()
     }
 
-    /// Returns the caller's waiting ticket, or a new one. A running ingest may have fetched too early for the caller.
+    /// Returns the id of the caller's waiting ticket, and opens a new ticket if none is waiting. A running ticket is
+    /// not reused, because its ingest may have fetched the branch before the change that the caller wants to see.
     pub(super) fn open(&mut self, caller: Option<&str>, counter: &mut u64, now_ms: u64) -> u64 {
         let is_own = |it: &Ticket| it.caller.as_deref() == caller;
         if let Some(waiting) = self.iter().find(|it| is_own(it) && it.is_waiting()) {
@@ -92,13 +95,13 @@ impl Tickets {
         id
     }
 
-    /// An ingest starts. Returns the id of its oldest ticket.
+    /// Marks all waiting tickets as running, because an ingest starts. Returns the id of the oldest running ticket.
     pub(super) fn start(&mut self, now_ms: u64) -> Option<u64> {
         self.0.iter_mut().filter(|it| it.is_waiting()).for_each(|it| it.started_ms = Some(now_ms));
         self.iter().find(|it| it.is_running()).map(|it| it.id)
     }
 
-    /// Ends the chosen tickets. An ended ticket keeps its verdict.
+    /// Ends the chosen tickets with `verdict`. A ticket that has already ended keeps its earlier verdict.
     pub(super) fn end(&mut self, is_chosen: impl Fn(&Ticket) -> bool, verdict: Verdict, now_ms: u64) {
         for ticket in self.0.iter_mut().filter(|it| it.is_open() && is_chosen(it)) {
             ticket.verdict = Some(verdict);

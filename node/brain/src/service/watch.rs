@@ -1,4 +1,6 @@
-//! Reads the organism's facts: before each answer, and once a second.
+//! The *watch* is the service's task that reads the organism's *facts* (served paths, subjects, missions) from the
+//! nodes.
+//! It reads them before each answer, and otherwise once a second. It also asks for an ingest when a branch has moved.
 //!
 //! A call gets facts from a read that began after its arrival. So a revocation or narrower paths hold for the next answer,
 //! and nothing is answered without a majority of the nodes. Calls that arrive together share one read.
@@ -22,11 +24,12 @@ use crate::organism::{Facts, Reader, journal_head};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the nodes may take for one read.
 const NODES_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often a brain fetches while its snapshot is not of the journal's commit.
+/// How often a repository is fetched while its snapshot is of another commit than the journal has on the branch.
 const LAGGING_INTERVAL: Duration = Duration::from_secs(5);
-/// How often it fetches otherwise. A branch without a gate moves without the journal.
+/// How often it is fetched otherwise. This is needed because the journal does not record moves of a branch that no git
+/// gate protects.
 const FETCH_INTERVAL: Duration = Duration::from_secs(60);
-/// Calls that wait for the next read. Further calls wait for a place.
+/// The most calls that are queued for the next read. Further calls wait until the queue has room.
 const WAITING_MAX: usize = 256;
 
 /// The result of one read from the nodes.
@@ -43,7 +46,7 @@ type Reply = oneshot::Sender<Arc<Current>>;
 pub(super) struct Asker(mpsc::Sender<Reply>);
 
 impl Asker {
-    /// `None` if the nodes have not confirmed the facts.
+    /// Waits for the next read, and returns its result. `None` if the nodes have not confirmed the facts.
     pub(super) async fn current(&self) -> Option<Arc<Current>> {
         let (reply, current) = oneshot::channel();
         self.0.send(reply).await.ok()?;
@@ -53,9 +56,12 @@ impl Asker {
 
 /// What the watch knows about a default branch.
 struct Branch {
-    /// The journal's position and the ref at the last lookup.
+    /// The journal's position and the ref for which `landed` was looked up. While both stay the same, `landed` is
+    /// current.
     asked: (u64, String),
+    /// The commit that the journal has on the branch.
     landed: Option<String>,
+    /// When the watch last asked for an ingest.
     refreshed: Monotonic,
 }
 
@@ -108,6 +114,7 @@ impl Watch {
                 }
                 Err(reason) => {
                     self.condition.unmet(reason);
+                    // Dropping the senders makes each waiting call get `None`.
                     replies.clear();
                 }
             }
@@ -137,9 +144,10 @@ impl Watch {
         Ok(Current { facts, landed })
     }
 
-    /// Asks for an ingest after a landing or a rollback. Returns the journal's commit.
+    /// Returns the commit that the journal has on the default branch of the repository `name`. Asks for an ingest if a
+    /// landing or a rollback has changed that commit, or if the interval between fetches has passed.
     async fn follow(&mut self, name: &str, position: u64) -> Result<Option<String>, String> {
-        // The first ingest finds the branch.
+        // The default branch is unknown until the first ingest has looked it up.
         let Some(reference) = self.runtime.backend().branch(name) else {
             return Ok(None);
         };
@@ -151,6 +159,7 @@ impl Watch {
             branch.landed = journal_head(&self.client, name, &asked.1).await.map_err(|it| it.text)?;
             branch.asked = asked;
         }
+        // Without a snapshot in memory, there is no interval, and so no regular fetch.
         let interval = self.runtime.published(name).ok().map(|it| match &branch.landed {
             Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => LAGGING_INTERVAL,
             _ => FETCH_INTERVAL,

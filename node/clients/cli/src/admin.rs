@@ -1,4 +1,5 @@
-//! The commands of those who run an organism. `redlatch-admin` does their work.
+//! The commands with which administrators found, maintain and recover an organism. These modules only read the
+//! arguments, ask for confirmation and print the answers. The crate `redlatch-admin` does the work.
 
 pub(crate) mod found;
 pub(crate) mod host;
@@ -33,6 +34,7 @@ impl Confirmation {
     }
 }
 
+/// Asks `question` in the terminal, and returns whether the person has typed `word`. Fails without a terminal.
 fn ask(question: &str, word: &str) -> Result<bool, Failure> {
     screen::check_terminal()?;
     screen::is_confirmed(question, word)

@@ -1,4 +1,6 @@
-//! What the verifiers advise the persons who decide an intent. A node reports it, and nothing proves it.
+//! Formats the verifiers' advice for `approve`, `decline` and `intent show`. When persons decide an intent,
+//! the *advice* tells them how each verifier would vote, and why. It comes from a node's report, and no signature
+//! proves it.
 
 use std::os::fd::AsFd;
 
@@ -9,7 +11,8 @@ use redlatch_types::records::VoteVerdict;
 
 const HEADING: &str = "automatic checks by the verifiers, as a node reports them:";
 
-/// The advice as text: first the verifiers that would approve, then each dissent with its reasons.
+/// The advice as text: first the verifiers that would approve, then those that would reject, with their reasons.
+/// `stream` is where the text will be printed, and gives its width.
 pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
     if advice.is_empty() {
         return String::new();
@@ -30,7 +33,7 @@ pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
     text
 }
 
-/// Only the exact word approves.
+/// Whether a verdict is exactly the word for approval. Any other text is treated as a rejection.
 fn approves(verdict: &str) -> bool {
     verdict == VoteVerdict::Approve.word()
 }
@@ -39,10 +42,11 @@ fn name(advice: &Advice) -> String {
     escape::value(&advice.verifier)
 }
 
-/// An evaluator, and a sentence of its finding.
+/// The name of an evaluator, and one sentence of its finding.
 type Reason = (String, String);
 
-/// The verifiers that would reject. Those with the same reasons are together.
+/// Groups the verifiers that would reject by their reasons. Each pair has the verifiers' names and their common
+/// reasons.
 fn dissents(advice: &[Advice]) -> Vec<(Vec<String>, Vec<Reason>)> {
     let mut dissents: Vec<(Vec<String>, Vec<Reason>)> = Vec::new();
     for dissent in advice.iter().filter(|it| !approves(&it.verdict)) {
@@ -56,7 +60,7 @@ fn dissents(advice: &[Advice]) -> Vec<(Vec<String>, Vec<Reason>)> {
     dissents
 }
 
-/// What the evaluators that reject say.
+/// The findings of those evaluators of one verifier that reject the intent.
 fn reasons(dissent: &Advice) -> Vec<Reason> {
     let rejecting = dissent.findings.iter().filter(|it| !approves(&it.verdict));
     let reasons = rejecting.flat_map(|it| {

@@ -1,4 +1,7 @@
-//! `redlatch approve`, `redlatch decline` and `redlatch authenticator`.
+//! `redlatch approve`, `redlatch decline` and `redlatch authenticator`: how a person decides an intent in the terminal.
+//!
+//! To decide, the client opens a *challenge* in the journal: a question with a summary of the intent and a deadline.
+//! The person reads it, and signs the answer with an *authenticator*, the device or file that holds the person's key.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +25,7 @@ use redlatch_types::{EventId, IntentDigest, SubjectId};
 
 use crate::advice;
 
-/// How long the approval of a reset searches the journal for the reasons of its stops.
+/// How long `approve` searches the journal for the reasons of the stops that a reset would end.
 const REASONS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
@@ -66,7 +69,7 @@ pub(crate) struct Decline {
     event_id: Option<EventId>,
 }
 
-/// Creates a software authenticator. It must be enrolled before it counts.
+/// Creates a software authenticator. The journal accepts its signatures only after its key has been enrolled.
 pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format) -> Done {
     let answer = authenticator::create_with_record(&arguments.out, arguments.person.clone())?;
     output::print(format, &answer, |answer| {
@@ -101,8 +104,9 @@ pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
     common.print(&declined.await?, declined_text)
 }
 
-/// The client of a person, and the intent to decide. With `yes` the person reads no question, so only the whole digest
-/// says what they sign. An agent can make two intents that start with the same digits.
+/// Returns the person's client, and the intent that `typed` identifies. With `yes`, `typed` must be the whole digest:
+/// the person then signs without reading the question, and an agent could make two intents that start with the same
+/// digits.
 async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Result<(Client, IntentDigest), Failure> {
     if yes && typed.whole::<IntentDigest>().is_none() {
         return Err(Failure::new(ExitCode::Usage, "--yes needs the whole digest of the intent")
@@ -113,7 +117,7 @@ async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Resul
     Ok((client, intent))
 }
 
-/// Shows what belongs to a guarded call or a promotion. Does nothing for another intent.
+/// If the intent is a guarded call or the promotion of a release, shows its inputs and the definition of its action.
 async fn show_call(client: &Client, intent: &SovereignActionIntentV1) {
     let Some(payload) = &call_of(intent) else {
         return;
@@ -126,7 +130,8 @@ async fn show_call(client: &Client, intent: &SovereignActionIntentV1) {
                 let name = escape::value(input.name.as_str());
                 match content {
                     InputPreview::Text(text) if is_promotion => show(format!("The rollback plan {name}"), text),
-                    // The summary lists the other files.
+                    // A promotion's last input is the rollback plan. Its other inputs are files that the summary lists,
+                    // so they need no remark here.
                     InputPreview::Unreadable(_) if is_promotion && Some(input) != payload.call.inputs.last() => {}
                     InputPreview::Text(text) => show(format!("The input {name}"), text),
                     InputPreview::Output(text) => show(format!("The output of the call that made {name}"), text),
@@ -141,7 +146,8 @@ async fn show_call(client: &Client, intent: &SovereignActionIntentV1) {
     }
 }
 
-/// One text for each stop that a reset ends. A node reports them, and nothing proves them.
+/// Describes each stop (*ground*) that a reset would end. The facts come from a node's report, and no receipt proves
+/// them.
 async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
     let grounds = client.in_force().await.map(|it| it.grounds).unwrap_or_default();
     let latches = world::timeout(REASONS_TIMEOUT, latches(client)).await;
@@ -168,17 +174,18 @@ fn stop_text(ground: &Ground, latches: &[Latch]) -> String {
     format!("{start}\n{}", reason.trim_end())
 }
 
-/// The client of a person who confirms in the terminal, unless `yes` is set.
+/// Returns the client of a person. Unless `yes` is set, fails if there is no terminal in which the person can confirm.
 pub(crate) fn client_of_person(yes: bool, common: &Common) -> Result<Client, Failure> {
     let client = common.client("approver")?;
     if !yes {
-        // Check this before opening a challenge, because each intent allows only a few.
+        // Check this before opening a challenge, because each intent allows only a few challenges.
         screen::check_terminal()?;
     }
     Ok(client)
 }
 
-/// Shows the question, the `stops` that it is about and the advice, and asks the person to type `word`.
+/// Returns the callback that the client calls before it signs. It shows the question, the `stops` that a reset would
+/// end and the verifiers' advice. Then it asks the person to type `word`, unless `yes` is set.
 fn confirm(word: &'static str, yes: bool, verbose: bool, stops: Vec<String>) -> impl approve::Confirm {
     move |question: &Question, advice: &[Advice]| {
         let short_summary = question.short_summary.as_deref().filter(|_| !verbose);

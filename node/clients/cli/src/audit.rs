@@ -1,4 +1,5 @@
-//! `redlatch audit`.
+//! `redlatch audit`: proves offline, from the journal receipts in a clone, that each *move* of a branch was decided. A
+//! move is a landing, an adoption or a rollback. The client library does the audit, and this file prints its result.
 
 use std::path::PathBuf;
 
@@ -65,7 +66,8 @@ fn text(answer: &AuditedBranch) -> String {
     output::table(&["MARKER", "MOVE", "TO", "ASKED BY", "DECIDED BY", "CHECKS"], &rows) + "\n" + &output::lines(&pairs)
 }
 
-/// The class in words, if the journal began on one server.
+/// Describes the class "one server", in which all parties share one machine. `origin`, the journal's name, shows
+/// whether the organism began in that class. `None` if it did not.
 fn class(origin: &str) -> Option<String> {
     match origin.parse::<Origin>().ok()?.stage {
         Stage::OneServer => Some("one server".to_owned()),
@@ -74,6 +76,7 @@ fn class(origin: &str) -> Option<String> {
     }
 }
 
+/// The table row for one move.
 fn row(it: &AuditedMove) -> Vec<String> {
     let short = |id: &str| id.chars().take(12).collect::<String>();
     let asked = it.asker.clone().or(it.proposer.clone()).unwrap_or_default();
@@ -91,8 +94,8 @@ fn row(it: &AuditedMove) -> Vec<String> {
     if it.one_server {
         decided += ", on one server";
     }
-    let other = it.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
-    let checks = Vec::from_iter(it.checks.iter().map(check).chain(other)).join(", ");
+    let other_evidence = it.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
+    let checks = Vec::from_iter(it.checks.iter().map(check).chain(other_evidence)).join(", ");
     let cells = [it.marker.to_string(), it.kind.clone(), short(&it.new), asked, decided, checks];
     cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).into()
 }

@@ -1,4 +1,7 @@
-//! `redlatch autonomy`.
+//! `redlatch autonomy`: shows the track record of agents and reviewers, and what each still lacks to act alone.
+//!
+//! A *standing* is one subject's track record for one class of action on certain resources. With `autonomy wrong`, a
+//! person or operator adds a *mark* to the journal, which says that a landing was an error of its agent.
 
 use std::path::Path;
 
@@ -41,15 +44,15 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
     let name = pasted_id(&landing).unwrap_or(landing);
     let (intents, mut ledger) = client.landings_named(&name, Path::new(".")).await?;
     let before = errors(client.autonomy(&mut ledger, None).await?);
-    let mut is_new = false;
+    let mut has_new_mark = false;
     for intent in intents {
         let marked = client.mark_wrong(intent, &reason).await?;
-        is_new |= !marked.is_repeat;
+        has_new_mark |= !marked.is_repeat;
         common.print(&marked, marked_text)?;
     }
-    // The marks are recorded, so a failure to count them is no failure of the command.
+    // The marks are already recorded. So the command succeeds even if reading the new numbers fails.
     let after = client.autonomy(&mut ledger, None).await.map(errors);
-    if is_new && after == Ok(before) {
+    if has_new_mark && after == Ok(before) {
         output::note(
             "warning: no number has changed: the landing was an error already, is older than the rule or the last \
              demotion, or is outside the agent's grants. redlatch propose grant demote lowers a tier",
@@ -59,7 +62,8 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
     Ok(0)
 }
 
-/// The errors, recent errors and tier of each standing. If a new error causes a demotion, only the tier may differ.
+/// The errors, recent errors and tier of each standing, for comparing them before and after a mark. The tier is
+/// included because a new error can cause a demotion, after which the counts may be the same as before.
 fn errors(answer: Autonomy) -> Vec<(u64, u64, Option<String>)> {
     answer.standings.into_iter().map(|it| (it.errors.0, it.recent_errors.0, it.tier)).collect()
 }
@@ -106,12 +110,14 @@ fn row(it: &Standing) -> Vec<String> {
     cells
 }
 
+/// The lines below the table for one standing: its summary, what it lacks, and the next step.
 fn details(standing: &Standing, all: &[Standing]) -> String {
     let summary = match all.iter().filter(|other| other.subject == standing.subject).count() {
         1 => standing.summary.clone(),
         _ => format!("{} ({} {})", standing.summary, standing.action, standing.resources),
     };
     let mut lines = vec![(standing.subject.as_str(), summary)];
+    // The recent actions also include those that no person decided, which the table does not show.
     if standing.recent.0 > standing.cases.0 + standing.pending.0 {
         lines.push((
             "  errors",
@@ -122,7 +128,8 @@ fn details(standing: &Standing, all: &[Standing]) -> String {
         ));
     }
     let label = standing.next_tier.as_ref().map(|it| format!("  for {it}"));
-    // Below A3 only the next tier needs the numbers, and its lacks name them.
+    // From tier A3 on, the current tier needs numbers that meet the rule, so show what is `missing`. Below A3, only the
+    // next tier needs them, and `next_tier_lacks` already lists them.
     let needs_numbers = standing.tier.as_ref().and_then(|it| it.parse::<Tier>().ok()) >= Some(Tier::A3);
     if needs_numbers || standing.next_tier_lacks.is_empty() {
         lines.extend(standing.missing.iter().map(|it| ("  missing", it.clone())));

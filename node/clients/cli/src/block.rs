@@ -1,4 +1,5 @@
-//! `redlatch block`.
+//! `redlatch block`: lists blocks, which are named parts of a repository with checks of their own. It also proposes
+//! to *ratify* a block (make it part of the rules) or to *archive* one (end it).
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Blocks, ListedBlock};

@@ -1,4 +1,4 @@
-//! `redlatch brain`: the program `redlatch-brain` takes the place of this process, and reads the same arguments.
+//! `redlatch brain`: replaces this process with the separate program `redlatch-brain`, and passes the arguments on.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -16,7 +16,7 @@ pub(crate) struct Brain {
     arguments: Vec<OsString>,
 }
 
-/// Returns only if the program does not start.
+/// Executes `redlatch-brain`. Returns only if that program does not start.
 pub(crate) fn run() -> Done {
     let program = brain::program()?;
     let arguments = without_command(std::env::args_os().skip(1).collect());
@@ -25,8 +25,8 @@ pub(crate) fn run() -> Done {
     Err(Failure::new(ExitCode::Error, text).hint("install redlatch-brain again"))
 }
 
-/// Removes the word `brain`, and a `--verbose` before it, which the brain does not have. The other global options take
-/// a value, which can be the word `brain`.
+/// Removes the command `brain` from the arguments. Also removes a `--verbose` before it, because `redlatch-brain` has
+/// no such option. Skips the value of every other global option, because that value could be the word `brain`.
 fn without_command(mut words: Vec<OsString>) -> Vec<OsString> {
     let mut place = 0;
     while let Some(word) = words.get(place).map(|it| it.as_encoded_bytes()) {

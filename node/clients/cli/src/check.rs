@@ -1,4 +1,4 @@
-//! `redlatch check`.
+//! `redlatch check`: shows the results and logs of a commit's checks. A *try* is one run of a check.
 
 use std::path::PathBuf;
 
@@ -52,14 +52,14 @@ impl From<Commit> for CheckedCommit {
 pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
     let client = common.client("agent")?;
     match command {
-        CheckCommand::Show(of) => common.print(&client.latest_checks(&of.into()).await?, table),
+        CheckCommand::Show(commit) => common.print(&client.latest_checks(&commit.into()).await?, table),
         CheckCommand::Log { digest, of } => {
-            let of = CheckedCommit::from(of);
+            let commit = CheckedCommit::from(of);
             let digest = match &digest {
-                Some(typed) => Some(client.find_log(&of, typed).await?),
+                Some(typed) => Some(client.find_log(&commit, typed).await?),
                 None => None,
             };
-            let answer = client.check_log(&of, digest).await?;
+            let answer = client.check_log(&commit, digest).await?;
             common.print(&answer, |it| {
                 let log = redlatch_client::logs::without_colours(&it.log);
                 log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
@@ -78,6 +78,6 @@ fn table(answer: &CommitChecks) -> String {
         vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, it.findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
-    let more = if answer.is_cut { "the commit has more tries than these\n" } else { "" };
-    output::table(&["CHECK", "TRY", "STATE", "RUNNER", "LOG", "FINDINGS"], &rows) + more
+    let cut_note = if answer.is_cut { "the commit has more tries than these\n" } else { "" };
+    output::table(&["CHECK", "TRY", "STATE", "RUNNER", "LOG", "FINDINGS"], &rows) + cut_note
 }

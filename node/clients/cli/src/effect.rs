@@ -1,4 +1,8 @@
-//! `redlatch effect`.
+//! `redlatch effect`: the commands for actions outside git, such as a deployment.
+//!
+//! An agent uses `actions`, `call` and `wait` to have an effector run an approved command (a guarded call). `serve`
+//! runs such an effector. A script that carries out approved effects itself uses `claim` before it acts, and `report`
+//! after.
 
 use std::path::PathBuf;
 
@@ -100,12 +104,14 @@ pub(crate) struct Patience {
     wait: u64,
 }
 
+/// Parses `NAME=VALUE`.
 fn named<T: From<String>>(text: &str) -> Result<(String, T), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write a name, then =, then the value")?;
     Ok((name.to_owned(), value.to_owned().into()))
 }
 
 pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
+    // Every executor has the role `gate`, also a script.
     let gate = || common.client("gate");
     match command {
         EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
@@ -139,17 +145,19 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
     }
 }
 
-/// An agent's client. The command that it suggests to persons runs in another shell, so it repeats `--dir`.
+/// An agent's client. Its progress lines may suggest `redlatch approve` to persons. They run that command in another
+/// shell, so the suggestion includes this command's `--dir`.
 fn caller(common: &Common) -> Result<Client, Failure> {
     let options = common.clone();
     let reporter = output::reporter_with(move |line| options.repeat_dir_in(line, &["approve"]));
     Ok(common.client("agent")?.with_reporter(reporter))
 }
 
+/// Runs an effector. With `only_check`, checks its configuration instead.
 #[cfg(feature = "host")]
-async fn serve(check: bool, common: &Common) -> Done {
+async fn serve(only_check: bool, common: &Common) -> Done {
     let config = redlatch_hooks::gate_config(common, "effector")?;
-    if !check {
+    if !only_check {
         redlatch_effector::serve(&config).await?;
         return Ok(0);
     }
@@ -174,7 +182,7 @@ fn actions_text(answer: &Actions) -> String {
     if blocks.is_empty() { "no effector offers you an action\n".to_owned() } else { blocks.join("\n") }
 }
 
-/// A program's output in a frame. No character in it can control the terminal.
+/// Puts `|` before each line of a program's output, and escapes the text so that it cannot control the terminal.
 pub(crate) fn framed(text: &str) -> String {
     text.lines().map(|it| format!("  | {}\n", escape::line(it))).collect()
 }

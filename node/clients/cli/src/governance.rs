@@ -1,4 +1,7 @@
-//! `redlatch governance`, `redlatch constitution`, `redlatch upgrade` and `redlatch raise-level`.
+//! The commands that show an organism's rules, and those for an upgrade.
+//!
+//! `redlatch governance` shows who may do what, and `constitution` prints the rules for editing. `upgrade check` shows
+//! which *build* (the digest of an executable) each party runs. `raise-level` finishes an upgrade.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +48,8 @@ pub(crate) struct ReleaseOptions {
 }
 
 impl ReleaseOptions {
-    /// `None` without the options.
+    /// Verifies the release in the folder of `--release`, and returns its builds. `None` if that option is not given.
+    /// If `packages` is a folder, its packages are also compared with the release.
     pub(crate) fn read(self, packages: Option<&Path>, common: &Common) -> Result<Option<ReleasedBuilds>, Failure> {
         let Some(folder) = self.release else {
             return Ok(None);
@@ -103,6 +107,7 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
         lines.extend(builds.iter().map(|it| (name, it.clone())));
     }
     for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
+        // Warn about each party that reports a build outside its role's list. An empty list allows every build.
         let reporting = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
         let unlisted = reporting.filter(|it| !listed.is_empty() && !listed.contains(&it.build_id));
         lines.extend(
@@ -127,7 +132,7 @@ fn text(rules: &Governed) -> String {
         ("roster", rules.roster_epoch.to_string()),
         ("persons required", rules.persons_required.to_string()),
     ]);
-    let mut part = |headings: &[&str], rows: Vec<Vec<String>>| {
+    let mut add_table = |headings: &[&str], rows: Vec<Vec<String>>| {
         if !rows.is_empty() {
             text.push('\n');
             text.push_str(&output::table(headings, &rows));
@@ -135,7 +140,7 @@ fn text(rules: &Governed) -> String {
     };
     let nodes = rules.nodes.iter();
     let nodes = nodes.map(|it| vec![it.node.clone(), it.number.to_string(), it.seat.clone()]);
-    part(&["NODE", "NUMBER", "SEAT"], nodes.collect());
+    add_table(&["NODE", "NUMBER", "SEAT"], nodes.collect());
     let note = |revoked: bool| if revoked { "revoked" } else { "" }.to_owned();
     let subjects = rules.subjects.iter().map(|it| {
         let name = it.subject.clone();
@@ -145,25 +150,25 @@ fn text(rules: &Governed) -> String {
         };
         vec![name, it.kind.clone(), it.scopes.join(" "), note]
     });
-    part(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
+    add_table(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
     let headings = ["GRANT", "SUBJECT", "TIER", "MODE", "ACTIONS", "USED", "UNTIL", "RESOURCES"];
-    part(&headings, rules.grants.iter().map(grant_row).collect());
+    add_table(&headings, rules.grants.iter().map(grant_row).collect());
     let repositories = rules.repositories.iter().map(|it| vec![it.repository.clone(), it.url.clone()]);
-    part(&["REPOSITORY", "URL"], repositories.collect());
+    add_table(&["REPOSITORY", "URL"], repositories.collect());
     let owners = rules.owners.iter().map(|it| {
         let resource = it.resource.as_ref().map(|prefix| format!("the resources {prefix}"));
         let owned = it.path.clone().or(resource).unwrap_or_else(|| "all actions".to_owned());
         vec![it.realm.clone(), owned, it.approvals.to_string(), it.persons.join(" ")]
     });
-    part(&["REALM", "OWNED", "APPROVALS", "OWNERS"], owners.collect());
+    add_table(&["REALM", "OWNED", "APPROVALS", "OWNERS"], owners.collect());
     let keys = rules
         .human_keys
         .iter()
         .map(|it| vec![it.key.clone(), it.person.clone(), it.device.clone(), it.location.clone(), note(it.revoked)]);
-    part(&["KEY", "PERSON", "DEVICE", "KEPT", "NOTE"], keys.collect());
+    add_table(&["KEY", "PERSON", "DEVICE", "KEPT", "NOTE"], keys.collect());
     let grounds = rules.grounds.iter();
     let grounds = grounds.map(|it| vec![it.ground.to_string(), it.cause.clone()]);
-    part(&["GROUND", "CAUSE"], grounds.collect());
+    add_table(&["GROUND", "CAUSE"], grounds.collect());
     text + &deciders_text(&rules.deciders)
 }
 
@@ -184,7 +189,8 @@ fn grant_row(it: &GovernedGrant) -> Vec<String> {
     ]
 }
 
-/// Who can decide, with a warning about each person on whom the organism depends.
+/// The table of the persons who can decide. It warns about each person without whom the others cannot decide, and about
+/// each person who needs a second key.
 fn deciders_text(deciders: &[GovernedDecider]) -> String {
     if !deciders.iter().any(|it| it.can_approve) {
         return "\nwarning: no person can approve changes to the organism\n".to_owned();

@@ -1,5 +1,5 @@
-//! The lists of commands in `--help` and `help --all`, shell completion, and manual pages. All come from the command
-//! line itself.
+//! The lists of commands in `--help` and `help --all`, shell completion, and manual pages. All are generated from
+//! clap's definition of the command line.
 
 use std::path::Path;
 
@@ -45,12 +45,14 @@ const ALL_END: &str = "Help:
 Global options:
 {options}";
 
-/// Makes `--help` list only the daily commands. The others are not hidden, so manual pages still have them.
+/// Makes `--help` list only the daily commands. This does not mark the other commands as hidden, so they still get
+/// manual pages.
 pub(crate) fn with_daily_list(command: Command) -> Command {
     with_lists(command, &[("Daily commands", &DAILY)], DAILY_END)
 }
 
-/// Whether clap has refused `help --all`. Its own command `help` reads every word as the name of a command.
+/// Whether this error means that the user has typed `help --all`. Clap's built-in `help` reads every word as the name
+/// of a command, so it reports `--all` as an unknown command.
 pub(crate) fn asks_for_all(error: &clap::Error) -> bool {
     matches!(error.get(ContextKind::InvalidSubcommand), Some(ContextValue::String(word)) if word == "--all")
 }
@@ -60,7 +62,8 @@ pub(crate) fn all(command: Command) -> String {
     with_lists(command, &GROUPS, ALL_END).render_help().to_string()
 }
 
-/// Lists commands under headings. Clap itself has only one heading for all of them.
+/// Gives `command` a help text that lists its subcommands in `groups`, each with a heading, and ends with `end`. Clap
+/// has only one heading for all subcommands, so each group is rendered as the help of a temporary command.
 fn with_lists(command: Command, groups: &[(&'static str, &[&'static str])], end: &str) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (heading, names) in groups {
@@ -69,7 +72,7 @@ fn with_lists(command: Command, groups: &[(&'static str, &[&'static str])], end:
             Some(Command::new(name).about(found.get_about()?.clone()))
         });
         let group = Command::new(heading).subcommands(found).term_width(COLUMNS);
-        // A build for laptops lacks all commands of some groups.
+        // A group can be empty in a build without the feature `host`, such as the build for laptops.
         if group.has_subcommands() {
             let list = group.disable_help_subcommand(true).help_template("{subcommands}").render_help();
             template += &format!("\n{heading}:\n{}\n", list.to_string().trim_end());
@@ -91,7 +94,8 @@ fn completion_script(command: Command, shell: Shell) -> String {
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// Clap's scripts also offer hidden commands, and clap cannot remove a command. So this copies their parents.
+/// Removes the hidden subcommands at every level, because clap's completion scripts would offer them. Clap cannot
+/// remove a subcommand, so this rebuilds each command that has a hidden one.
 fn without_hidden(command: Command) -> Command {
     let command = command.mut_subcommands(without_hidden);
     if !command.get_subcommands().any(Command::is_hide_set) {
@@ -107,7 +111,7 @@ fn without_hidden(command: Command) -> Command {
 
 /// `redlatch manual`.
 pub(crate) fn manual(command: Command, folder: &Path) -> Done {
-    // A page must not show the values that variables have on the machine that writes it.
+    // A page must not show the values of the environment variables on the machine that generates it.
     let command = command.mut_args(|it| it.hide_env_values(true));
     let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
     written.map_err(FileError::io("write", folder))?;

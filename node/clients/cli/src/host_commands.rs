@@ -1,4 +1,5 @@
-//! The commands that only a build with the feature `host` has.
+//! The commands for the hosts (servers) of an organism, and for demos and measurements. They exist only in a build with
+//! the cargo feature `host`. The build for laptops leaves them out.
 
 use clap::Subcommand;
 use redlatch_lab::{bench, chaos, demo};

@@ -1,4 +1,5 @@
-//! `redlatch intent`.
+//! `redlatch intent`: freezes, withdraws, lists and shows intents. To *freeze* an intent means to store it in the
+//! journal, after which it cannot change. A *live* intent is one that has not ended.
 
 mod report;
 
@@ -102,7 +103,7 @@ fn text(answer: &Submitted) -> String {
     output::outcome_lines(&pairs)
 }
 
-/// Most characters of a change in the table. JSON has the whole text.
+/// The table cuts the description of a change to this many characters. JSON has the whole text.
 const CHANGE_CHARS_MAX: usize = 100;
 
 fn list_text(answer: &LiveIntents) -> String {
@@ -111,12 +112,12 @@ fn list_text(answer: &LiveIntents) -> String {
     }
     let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
     let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT", "WAITS FOR"];
-    let more = if answer.is_cut { "older intents may be missing: upgrade the nodes\n" } else { "" };
-    output::table(&headings, &rows) + more
+    let cut_note = if answer.is_cut { "older intents may be missing: upgrade the nodes\n" } else { "" };
+    output::table(&headings, &rows) + cut_note
 }
 
 fn row(intent: &LiveIntent) -> Vec<String> {
-    // The journal drops the approvals once the persons have decided.
+    // Show the count only while persons still decide. Afterwards the journal drops the approvals, so it would be wrong.
     let approvals = if intent.waits_for_persons() {
         format!("{} of {}", intent.approvers.len(), intent.required)
     } else {
@@ -125,7 +126,7 @@ fn row(intent: &LiveIntent) -> Vec<String> {
     let change = format!("{}: {}", intent.action, intent.change);
     vec![
         intent.intent.clone(),
-        // The journal's word `frozen` would read as a stop.
+        // Avoid the journal's word `frozen`, which a reader would take to mean "stopped".
         if intent.stage == "frozen" { "undecided".to_owned() } else { intent.stage.clone() },
         intent.decided_by.clone(),
         approvals,

@@ -1,4 +1,5 @@
-//! `redlatch journal`.
+//! `redlatch journal`: prints the journal's leaves (its events), exports them to a folder, and audits or replays an
+//! export offline.
 
 use std::path::PathBuf;
 
@@ -63,7 +64,7 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
     }
 }
 
-/// Prints leaves until they end, or until the reader is gone.
+/// Prints leaves until they end, or until the program that reads standard output has closed it.
 async fn print(mut leaves: Leaves, format: Format) -> Done {
     let line = |leaf: &Leaf| {
         let position = leaf.position.0;

@@ -1,4 +1,5 @@
-//! `redlatch key`.
+//! `redlatch key`: creates, resets and seals the signing keys on one host. It also shows and replaces the *quorum key*,
+//! the joint signing key of which each of the four verifiers holds a share.
 
 use std::path::{Path, PathBuf};
 
@@ -86,13 +87,14 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
 }
 
 fn reset_text(answer: &ResetKeys) -> String {
+    // A sentinel has one key, and a verifier has two.
     let names = if answer.keys.len() == 1 { &["signing key"][..] } else { &["vote key", "witness key"] };
     let mut lines = Vec::from_iter(names.iter().zip(&answer.keys).map(|(name, it)| (*name, it.public_key.clone())));
     lines.push(("moved aside", answer.data.clone()));
     output::lines(&lines)
 }
 
-/// Names the files, and returns the exit code.
+/// Prints which files were written, and returns the exit code 0.
 fn report_written(files: &[PathBuf]) -> u8 {
     for file in files {
         output::note(&format!("wrote {}", file.display()));

@@ -1,4 +1,8 @@
-//! `redlatch land`.
+//! `redlatch land`: asks to put a commit on a protected branch, and waits for the result. The client library does the
+//! landing, and this file turns the options into its request.
+//!
+//! There are two kinds of output. By default, `summary` and `wording` reduce the progress and the answer to a few plain
+//! lines. With `--verbose` or JSON, every step and every field is printed.
 
 mod summary;
 mod wording;
@@ -105,6 +109,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         let client = client.with_reporter(reporter(makes_commit));
         return land_with(&client, arguments, common, None).await.map_err(correct_hint);
     }
+    // Where a hint suggests one of these commands or options, the id that follows it is shortened.
     let mut commands = vec!["intent show", "queue show", "--intent"];
     if arguments.lands_head() {
         commands.push("check log");
@@ -116,11 +121,13 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     done.map_err(|failure| summary::shorten_ids(wording::refusal(correct_hint(failure)), &commands))
 }
 
-/// Replaces the advice to continue with an id. Without one, the same command makes the same commit and finds its intent.
+/// Corrects a failure's hint for `--rebase` and `--revert`. If the landing may still be open, the usual hint says to
+/// continue with its id, but these options accept no id. Repeating the command works instead: it makes the same commit
+/// again, and finds that commit's intent.
 fn repeat_without_id(failure: Failure) -> Failure {
     let may_be_open = match failure.code {
         ExitCode::Indeterminate => true,
-        // Before a request was sent, the hint says how to reach the nodes.
+        // Without an event id, no request was sent. Keep that hint, which says how to reach the nodes.
         ExitCode::Unavailable => failure.event_id.is_some(),
         _ => false,
     };
@@ -128,12 +135,14 @@ fn repeat_without_id(failure: Failure) -> Failure {
 }
 
 impl Land {
-    /// Whether the command makes the commit that lands. Then it takes neither `--intent` nor `--event-id`.
+    /// Whether this command itself creates the commit that lands. If so, it accepts neither `--intent` nor
+    /// `--event-id`.
     fn makes_commit(&self) -> bool {
         self.rebase || self.revert.is_some()
     }
 
-    /// Whether the checks run on the commit among whose logs `check log` looks for a short id.
+    /// Whether the commit to land is the unchanged `HEAD` of the current clone. Only then can a hint give `check log` a
+    /// short id, because that command looks a short id up among the logs of `HEAD`.
     fn lands_head(&self) -> bool {
         let is_default_repository = self.repo.is_none() && self.repository.is_none() && self.source == Path::new(".");
         let is_built = self.makes_commit() || self.merge || self.squash || self.pull_request.is_some();
@@ -141,7 +150,7 @@ impl Land {
     }
 }
 
-/// Lands, and prints the answer: that of `summary`, or else all its fields.
+/// Lands the commit, and prints the answer. With a `summary`, prints the short form, and otherwise all fields.
 async fn land_with(client: &Client, arguments: Land, common: &Common, summary: Option<&Mutex<Summary>>) -> Done {
     let intent = match &arguments.intent {
         Some(typed) => Some(client.find_intent(typed).await?),
@@ -183,7 +192,7 @@ async fn land_with(client: &Client, arguments: Land, common: &Common, summary: O
     }
     let mut landed = client.land(&request).await;
     waiting::hide();
-    // `--rebase` takes no evidence.
+    // A landing with evidence cannot use `--rebase`, so it needs a different hint when the branch has moved.
     if let Err(Unsuccessful { failure, .. }) = &mut landed
         && failure.cause == Some(FailureCause::BranchMoved)
         && !request.evidence.is_empty()
@@ -212,7 +221,8 @@ async fn land_with(client: &Client, arguments: Land, common: &Common, summary: O
     })
 }
 
-/// Shows only what cannot wait for the answer, and in a terminal what the landing waits for.
+/// The reporter for the short output. It prints only urgent lines at once, and keeps the rest for the final answer. In
+/// a terminal, it also shows what the landing is waiting for.
 fn short_reporter(summary: Arc<Mutex<Summary>>) -> Reporter {
     Reporter::new(move |step| {
         let mut summary = summary.lock().unwrap_or_else(PoisonError::into_inner);
@@ -221,20 +231,22 @@ fn short_reporter(summary: Arc<Mutex<Summary>>) -> Reporter {
     })
 }
 
-/// Shows every step, and how to continue after an interruption. `--rebase` and `--revert` take no event id.
+/// The reporter for `--verbose` and JSON. It shows every step, and how to continue after an interruption.
+/// `hides_event_id` is set for `--rebase` and `--revert`, which accept no event id.
 fn reporter(hides_event_id: bool) -> Reporter {
-    let shown = output::reporter();
+    let full_reporter = output::reporter();
     Reporter::new(move |progress| match progress {
         Progress::EventId(_) if hides_event_id => {}
         Progress::Queued(_) => {
-            shown.report(progress);
-            shown.notice("the request goes on if you interrupt this command, and the same command continues it");
+            full_reporter.report(progress);
+            full_reporter
+                .notice("the request goes on if you interrupt this command, and the same command continues it");
         }
-        _ => shown.report(progress),
+        _ => full_reporter.report(progress),
     })
 }
 
-/// The lines that say where the commit is now, and how it gets further.
+/// The lines that say in which repository the commit has landed, and how to get it into `origin` and into the clone.
 fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
     let Location { address, is_origin, push_command, pull_command } = &answer.location;
     let created = answer.creates_protected_ref.then(|| format!("{}, which is protected", answer.r#ref));
@@ -249,7 +261,7 @@ fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
     .filter_map(|(label, text)| Some((label, text?)))
 }
 
-/// Refuses an empty name: an unset variable of a script must not mean the default branch.
+/// Parses `--ref`. Refuses an empty name, so that an unset variable in a script does not select the default branch.
 fn branch(name: &str) -> Result<String, &'static str> {
     if name.is_empty() { Err("name a branch, such as main") } else { Ok(name.to_owned()) }
 }

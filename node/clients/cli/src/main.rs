@@ -244,8 +244,10 @@ enum Command {
 /// Reads the command line. Ends the process for `--help` and for invalid arguments. Returns `None` for `help --all`.
 fn arguments() -> Option<Arguments> {
     let parse = |mut command: clap::Command| Ok((command.try_get_matches_from_mut(std::env::args_os())?, command));
+    // Try the cheaper definition first. For help and for errors, parse again with the whole definition.
     let parsed = parse(quick_command()).or_else(|_: clap::Error| match std::env::args_os().len() {
-        // No arguments. Clap counts a set variable as one, and would list every command in place of the help.
+        // The user gave no arguments. Ignore the environment variables, because clap counts a set variable as an
+        // argument, and would then list every command instead of printing the help.
         1 => parse(command().mut_args(|it| it.env(None))),
         _ => parse(command()),
     });
@@ -254,7 +256,8 @@ fn arguments() -> Option<Arguments> {
         Err(error) if help::asks_for_all(&error) => return None,
         Err(error) => refuse(&error),
     };
-    // A variable gives way to an option. Two options contradict each other.
+    // `--config` and `--dir` conflict only if both are on the command line. If one comes from an environment variable,
+    // the option takes precedence.
     let is_option = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     if is_option("config") && is_option("dir") {
         let text = "the argument '--config <PATH>' cannot be used with '--dir <DIR>'";
@@ -266,7 +269,7 @@ fn arguments() -> Option<Arguments> {
             if recorded::applies_to(&matches) {
                 arguments.common.use_recorded_organism();
             }
-            // Clap does not read the options after the brain's first word.
+            // Clap leaves the arguments after `brain WORD` unparsed, so search them here for the choice of JSON.
             if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os()) {
                 arguments.common.output = output::Format::Json;
             }
@@ -276,8 +279,9 @@ fn arguments() -> Option<Arguments> {
     }
 }
 
-/// Accepts the same as [`command`], or less, and lacks the list of commands in `--help`. One landing starts this program
-/// several times, and building the whole command line would take most of each start.
+/// A definition of the command line that is cheaper to build than [`command`]. It lacks the list of commands in
+/// `--help`, and for `redlatch gate` it has only that command. One landing starts this program several times, and
+/// building the whole definition would take most of each start.
 fn quick_command() -> clap::Command {
     #[cfg(feature = "host")]
     if std::env::args_os().nth(1).is_some_and(|it| it == "gate") {
@@ -305,7 +309,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     let mut common = arguments.common.clone();
-    // `dev` has a folder of its own, and its failures need no hint how to start it.
+    // This copy only reports failures. `dev` takes its folder as an argument of its own. Clear `dir`, so that a failure
+    // of `dev` gets no hint to start `dev`.
     if matches!(arguments.command, Command::Dev(_)) {
         common.dir = None;
     }
@@ -318,7 +323,8 @@ fn main() -> ExitCode {
             let serves_agent = matches!(arguments.command, Command::Mcp(_) | Command::Serve(_) | Command::Hook(_));
             let done = runtime.block_on(run(arguments));
             if serves_agent {
-                // A task may wait for a git that hangs, and holds the lock of its landing meanwhile.
+                // Do not wait for the remaining tasks. One may be stuck on a git process that hangs, and would hold the
+                // lock of its landing for that long.
                 runtime.shutdown_background();
             }
             done

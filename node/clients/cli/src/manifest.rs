@@ -1,11 +1,12 @@
-//! `redlatch manifest`.
+//! `redlatch manifest`: prints facts about the organism, each with its source and age, and the agents that are present.
 
 use redlatch_client::answer::{Decimal, Fact, Manifest, Present};
 use redlatch_client::describe::short;
 use redlatch_client::escape;
 use redlatch_terminal::{Common, Done, output};
 
-/// No signature covers a manifest, so a reader must not take `proven_modes` for a proof.
+/// Printed below the facts. No signature covers a manifest, so a reader must not mistake the fact `proven_modes` for a
+/// proof.
 const CAVEAT: &str = "These facts are reports, and this command checks no signature. The journal has checked the evidence \
     behind proven_modes and the blocks' receipts. Each binary is only its party's own word.\n";
 

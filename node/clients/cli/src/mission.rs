@@ -1,4 +1,10 @@
-//! `redlatch mission`.
+//! `redlatch mission`: the commands for missions. A mission is an agent's piece of work whose steps advance only on
+//! proof.
+//!
+//! Most commands are *acts* of the mission's agent, such as a claim that a step is done. A runner then verifies the
+//! claim.
+//! Here a *branch* is an extra step for something unforeseen, not a git branch, and a *contract* says what a step or
+//! branch must make true and how that is proven. The commands that a person signs are in `person`.
 
 mod person;
 mod text;
@@ -274,6 +280,7 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
         MissionCommand::New(it) => common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text),
         MissionCommand::Confirm(it) => person::confirm(&it, common).await,
         MissionCommand::Answer(it) => person::answer(&it, common).await,
+        // If a person ends the mission, `ending` is `None`. An agent's `close` is an act, which the last arm handles.
         MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
         MissionCommand::Verify(it) => {
             if let Some(log) = &it.log {
@@ -305,7 +312,7 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
 }
 
 impl MissionCommand {
-    /// What the mission's agent does. `None` for all other commands.
+    /// Converts a command of the mission's agent into its common options and its act. `None` for all other commands.
     pub(crate) fn act(self) -> Option<(AgentAct, Act)> {
         Some(match self {
             MissionCommand::Claim(it) => {

@@ -1,4 +1,6 @@
-//! `redlatch propose`.
+//! `redlatch propose`: proposes a change of the organism, such as a new grant, check or subject, a reset, or an effect
+//! in another system. Each subcommand's options are converted into a `Change`, which the client library submits to the
+//! journal as an intent. The change takes effect only after it is approved.
 
 mod check;
 mod evidence;
@@ -326,6 +328,8 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
         Change::Check(check) if is_tried => check,
         _ => return proposal.submit(&change, common).await,
     };
+    // Only `propose check --try` gets here. Try the check on this machine, which also decides whether runners may use
+    // an overlay. Then propose the check together with the trial's verdict.
     let client = common.client("operator")?;
     let try_check = async |check: &_| trial::try_check(&client, check, common.dir.as_deref()).await;
     let (check, result) = client.choose_checkout(check, try_check).await?;
@@ -335,7 +339,8 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
 }
 
 impl Propose {
-    /// The typed request. Only a shortened id needs the client.
+    /// Converts the options into the change to propose. This calls the nodes only to look something up: a shortened id,
+    /// or an existing check whose options change.
     pub(crate) async fn change(self, common: &Common) -> Result<Change, Failure> {
         Ok(match self.change {
             Kind::Mode(it) => Change::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
@@ -393,6 +398,7 @@ impl From<GrantChange> for Change {
     fn from(change: GrantChange) -> Change {
         match change {
             GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
+            // `grant` is a whole id, or else first digits or a subject's name, which the client resolves later.
             GrantChange::Demote { grant, tier } => match pasted::id(&grant) {
                 Ok(id) => Change::DemoteGrant(id, tier),
                 Err(_) => Change::DemoteNamedGrant(grant, tier),
@@ -485,7 +491,8 @@ fn hexadecimal(text: &str) -> Result<Bytes, String> {
     bytes.map(Bytes).map_err(|it| it.to_string())
 }
 
-/// Parses the outcome that a person reports. `outcome_unknown` is not allowed, because it is what must be resolved.
+/// Parses the outcome that a person reports. `outcome_unknown` is not allowed, because the purpose of
+/// `resolve` is to replace that outcome.
 fn resolution(text: &str) -> Result<OutcomeKind, String> {
     match text.parse() {
         Ok(OutcomeKind::OutcomeUnknown) | Err(_) => Err("expected `done` or `failed`".to_owned()),

@@ -1,4 +1,4 @@
-//! `redlatch queue`.
+//! `redlatch queue`: shows the landing queue, and removes, moves or sends back a *request*, an agent's entry in it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use redlatch_client::lookup::ShortId;
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 
-/// Digits of an id in the table.
+/// How many digits of an id the table shows.
 const SHORT_DIGITS: usize = 12;
 
 /// Without a command, lists the open requests in their order, and then the last ones that have ended.
@@ -96,7 +96,7 @@ fn table(entries: &[QueueEntry], titles: &BTreeMap<String, String>) -> String {
         let change = format!("{} {}", it.method, short(&it.head));
         let intent = it.intent.as_deref().unwrap_or("-");
         let state = it.summary.lines().next().unwrap_or_default().to_owned();
-        // The quotes show where the agent's own words end.
+        // The agent has written the commit's title. Quote it, so that a reader sees where the agent's words end.
         let title = titles.get(&it.head).map_or("-".to_owned(), |it| format!("\"{}\"", it.replace('"', "'")));
         vec![short(&it.request), it.agent.clone(), title, branch, change, short(intent), state]
     };
@@ -117,6 +117,7 @@ pub(crate) fn print(entry: &QueueEntry, common: &Common) -> Done {
     ];
     lines.extend(entry.commit.iter().map(|it| ("commit", it.clone())));
     lines.extend(entry.intent.iter().map(|it| ("intent", it.clone())));
+    // The summary can have several lines, and only the first gets a label.
     let labels = ["state"].into_iter().chain(std::iter::repeat(""));
     lines.extend(labels.zip(entry.summary.lines().map(|it| it.trim().to_owned())));
     lines.extend(entry.next.iter().map(|it| ("next", common.repeat_dir_in(it, &["queue", "land"]))));

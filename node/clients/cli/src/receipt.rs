@@ -1,4 +1,5 @@
-//! `redlatch receipt`.
+//! `redlatch receipt`: gets and verifies journal receipts. A receipt proves offline that the journal contains a leaf
+//! (one event).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,7 +21,7 @@ const POLICY_NOT_MET: u8 = 3;
 pub(crate) const HISTORY_ONLY: &str =
     "This proves history only. To see whether anything is stopped now, run redlatch status.\n";
 
-/// Members of an event that only the services need. `--verbose` shows them.
+/// The fields of an event that only the services need. They are printed only with `--verbose`.
 const DETAILS: [&str; 2] = ["transaction", "effect_deadline"];
 
 #[derive(Subcommand)]
@@ -109,6 +110,7 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
     }
 }
 
+/// Prints why a receipt or a release was rejected, and returns the exit code for that reason.
 pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
     let (reason, code) = match rejection {
         Rejection::Invalid(reason) => (reason, INVALID),

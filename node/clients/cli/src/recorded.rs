@@ -1,8 +1,9 @@
-//! Says which commands use the organism that `redlatch dev` has recorded in the current clone.
+//! `redlatch dev` records its organism's folder in the current clone, so that later commands there need no `--dir`.
+//! This file decides which commands may use that *record*. `main` asks it after parsing the command line.
 
 use clap::ArgMatches;
 
-/// The commands that ignore the record, each with its subcommands.
+/// The commands that ignore the record. An entry also covers all subcommands below it.
 const IGNORING: [&str; 23] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
@@ -12,7 +13,7 @@ const IGNORING: [&str; 23] = [
     "hook",
     "mcp",
     "serve",
-    // These commands have a meaning without an organism, or make their own.
+    // These commands work without an organism, or create their own organism.
     "bench",
     "brain",
     "certificate",

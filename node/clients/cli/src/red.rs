@@ -1,4 +1,5 @@
-//! `redlatch red`.
+//! `redlatch red`: the commands for stops. They order the sentinel to raise a RED, practise a stop, report measurements
+//! (*readings*) that can cause a RED, and show what is stopped.
 
 mod drill;
 mod show;
@@ -55,7 +56,8 @@ fn verb(text: &str) -> Result<NegativeVerb, String> {
 }
 
 pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
-    // An operator who has forgotten `--config` must not believe that production has stopped.
+    // Say so if the command uses the development organism that this clone has recorded. Otherwise an operator who has
+    // forgotten `--config` could believe that production has stopped.
     common.name_recorded_organism();
     match command {
         RedCommand::Raise(arguments) => raise(arguments, common).await,
@@ -90,7 +92,8 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     if common.output == Format::Table {
         output::write_text(&text(&answer, common.verbose))?;
     }
-    // Prefer the answer's scope, which can differ: the rollback of a review has the scope of its landing.
+    // Use the scope in the answer, which can differ from the requested scope. For example, an order to roll back a
+    // review gets the scope of that review's landing.
     answer.note = client.scope_warning(&answer.scope.parse().unwrap_or(request.scope)).await;
     match (common.output, &answer.note) {
         (Format::Json, _) => drop(output::print(Format::Json, &answer, |_| String::new())?),
@@ -100,7 +103,8 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     Ok(0)
 }
 
-/// Says only what is certain: the sentinel has the order, but the nodes may be down.
+/// The text for a raised RED. It says only that the sentinel has stored the order. It does not claim that the stop is
+/// in force, because the nodes may be down.
 fn text(raised: &Raised, is_verbose: bool) -> String {
     let number = raised.outbox_epoch;
     let mut pairs = vec![

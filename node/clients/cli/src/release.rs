@@ -1,4 +1,7 @@
-//! `redlatch release`.
+//! `redlatch release`: builds a release, shows its state, and verifies a saved release offline.
+//!
+//! A release runs as a mission. Its files must pass the *gates* (named tests, not git gates) and a review. They are
+//! then *promoted* to the channel canary, and later to stable.
 
 use std::path::PathBuf;
 
@@ -14,7 +17,7 @@ use redlatch_types::records::ReleaseChannel;
 
 use crate::receipt;
 
-/// The suggested commands that run in another shell, and so repeat `--dir`.
+/// The commands that the output may suggest. The user runs them in another shell, so the suggestions include `--dir`.
 const SUGGESTED: [&str; 4] = ["approve", "mission", "release", "check"];
 
 #[derive(Subcommand)]
@@ -72,6 +75,7 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
+    /// Writes the release into the folder of `--out`, if that option is given. A failure still carries the report.
     async fn save(&self, client: &Client, report: ReleaseReport) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
         let Some(folder) = &self.out else {
             return Ok(report);
@@ -152,7 +156,7 @@ fn text(report: &ReleaseReport) -> String {
     .join("\n")
 }
 
-/// The log of a failed gate, and the next act.
+/// The commands that show the logs of the failed gates, and the next step.
 fn follow_up(report: &ReleaseReport) -> String {
     let logs = report.gates.iter().filter(|it| it.state == "failed").filter_map(|it| it.log_digest.as_ref());
     let logs = logs.map(|it| ("log", format!("redlatch check log {it}")));

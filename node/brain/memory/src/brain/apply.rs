@@ -1,4 +1,8 @@
-//! `prove` gives a mark, and `apply` turns a patch and its marks into a candidate commit.
+//! Answers the requests `prove` and `apply`, with which an agent edits files through the brain.
+//!
+//! `prove` shows the agent what depends on a file, and stores a *mark* (proof mark) as the record of that. `apply`
+//! turns a patch into a candidate commit, but only if the agent has a valid mark for every file that the patch touches.
+//! The commit uses those marks up.
 
 use redlatch_brain_model::record::{Apply, Candidate, Mark, Prove, Touched};
 use redlatch_brain_model::{Answer, Impact, Verdict};
@@ -11,15 +15,17 @@ use crate::marks::{MARK_SECONDS, is_same_slot, why_void};
 use crate::patch::{Difference, Patched, receive};
 use crate::pin::plain_path;
 
-/// The most unused marks of one agent.
+/// The most unused marks that one agent may hold.
 const MARKS_MAX: usize = 1_024;
 const TARGET_BYTES_MAX: usize = 4_096;
 
 impl Call<'_> {
-    /// The mark that the caller would get now for a file with this blob.
+    /// The mark that the caller would get now for the file at `path`. `blob` is the git id of the file's content, or
+    /// `None` for a file that does not exist yet.
     fn mark(&self, path: &str, blob: Option<String>) -> Mark {
         let brain = &self.brain;
-        // A clone counts generations again after its cache is removed, so the scope names the snapshot too.
+        // The generation alone does not identify a snapshot, because a clone restarts that counter when its cache is
+        // removed. So the scope includes the snapshot's digest too.
         let scope =
             serde_json::json!([brain.name, brain.paths.patterns(), self.mission_id(), brain.view.snapshot.digest()]);
         Mark {
@@ -32,10 +38,12 @@ impl Call<'_> {
         }
     }
 
+    /// Answers with the impact of changing the target, and stores a mark for the target's file.
     pub(super) fn prove(&self, request: &Prove) -> Result<Answer, Error> {
         at_most("bytes in the target", request.target.len(), TARGET_BYTES_MAX)?;
         let view = self.brain.view;
         let target = request.target.trim();
+        // A target with a colon is a place inside a file, such as `PATH:SYMBOL`, unless a file has exactly that name.
         let (path, target) = if target.contains(':') && view.snapshot.find(target).is_none() {
             (view.anchor(target)?.path, target.to_owned())
         } else {
@@ -55,9 +63,11 @@ impl Call<'_> {
         Ok(Answer { mark: Some(mark), ..answer })
     }
 
+    /// The answer of `prove` for a path that is not in the snapshot. Fails if the path is a folder or is not served.
     fn new_file(&self, path: &str) -> Result<Answer, Error> {
         let view = self.brain.view;
         let reason = match view.snapshot.files().iter().find(|it| is_within(&it.path, path)) {
+            // `is_within` ignores letter case, so a match of equal length is the same path in another case.
             Some(it) if it.path.len() == path.len() => {
                 format!("{path} is a new file: {} differs in letter case", it.path)
             }
@@ -73,6 +83,8 @@ impl Call<'_> {
         }
     }
 
+    /// Creates a commit from the patch, and uses up the caller's marks for the touched files. A request without a
+    /// message is only a preview, which lists the touched files.
     pub(super) fn apply(&self, request: &Apply) -> Result<Answer, Error> {
         let view = self.brain.view;
         let message = request.message.as_deref().map(plain_text);
@@ -96,6 +108,7 @@ impl Call<'_> {
             if !unproven.is_empty() {
                 return Err(Error::Unproven(unproven.join("; ")));
             }
+            // Use up the marks. If a later step fails, `change` discards this removal.
             marks.retain(|mark| mark.agent != self.caller.subject || files.iter().all(|it| it.path != mark.path));
             let (commit, pack) = patched.commit(&message, &self.caller.subject, &self.email(), self.now_ms / 1_000)?;
             let candidate = Candidate { files, commit: Some(commit), pack: Some(hex::encode(pack)) };
@@ -110,6 +123,7 @@ impl Call<'_> {
         })
     }
 
+    /// Describes each file that the patch touches: how it changes and, if the caller lacks a valid mark for it, why.
     fn touched(&self, differences: &[Difference], marks: &[Mark]) -> Vec<Touched> {
         let touched = |it: &Difference| {
             let change = match (&it.old, it.is_deleted) {
@@ -123,7 +137,8 @@ impl Call<'_> {
         differences.iter().map(touched).collect()
     }
 
-    /// The address in a commit. On the caller's own clone it is git's.
+    /// The author's email address for the commit: git's `user.email` if the brain runs in the caller's own clone and
+    /// that setting exists, and otherwise a placeholder.
     fn email(&self) -> String {
         let configured =
             if self.caller.is_remote { None } else { crate::patch::setting(self.brain.view.repository, "user.email") };

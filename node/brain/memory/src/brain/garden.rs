@@ -1,4 +1,8 @@
-//! Counts what has gone stale, and lists the notes that still hold. Neither changes a record.
+//! Answers two requests, neither of which changes a record.
+//!
+//! `garden` counts what has gone stale in a repository: notes whose code has changed, citations in documents whose
+//! target is gone, and drift between the code and the ratified blocks. `fresh_notes` lists the notes whose code is
+//! unchanged. A worker asks for them before a run.
 
 use redlatch_brain_model::garden::{FreshNotes, Garden};
 use redlatch_brain_model::record::{Kind, Record, State};
@@ -10,7 +14,7 @@ use super::{Brain, Call, members};
 use crate::error::Error;
 use crate::organism::Caller;
 
-/// How the names of documents with citations end.
+/// The file extensions of the documents that can contain citations.
 const MARKDOWN: [&str; 3] = [".md", ".markdown", ".mdx"];
 /// The most drifts of one kind that an answer can list.
 const DRIFTS_MAX: u32 = 1_000;
@@ -20,8 +24,9 @@ const NOTES_MAX: usize = 20;
 const PATTERN_BYTES_MAX: usize = 64 << 10;
 
 impl Brain<'_> {
-    /// Adds the counts that `known` lacks. They are the same for every caller. If one count fails, it stays unknown,
-    /// and the answer's reason says why.
+    /// Answers with the three counts of what has gone stale. The counts that `known` already has are reused, and the
+    /// others are computed. They do not depend on the caller. If computing a count fails, that count stays unknown, and
+    /// the answer's reason says why.
     ///
     /// # Errors
     /// If the snapshot is damaged.
@@ -49,19 +54,22 @@ impl Brain<'_> {
 }
 
 impl Call<'_> {
-    /// Zero would reassure wrongly if a document or the history is missing.
+    /// Counts the citations whose target is gone. Fails instead of returning 0 if a document could not be read or the
+    /// clone lacks history, because 0 would then be false reassurance.
     fn count_citations(&self) -> Result<Option<u32>, Error> {
         let view = self.brain.view;
         let count = view.documents(&Documents::default())?.truth.map(|it| it.missing);
         let mut failed = view.snapshot.files().iter().filter(|it| it.outcome == Outcome::Failed);
-        let document = failed.find(|it| MARKDOWN.iter().any(|end| it.path.to_lowercase().ends_with(*end)));
-        match (count, document) {
+        let unread_document = failed.find(|it| MARKDOWN.iter().any(|end| it.path.to_lowercase().ends_with(*end)));
+        match (count, unread_document) {
             (Some(0), Some(file)) => Err(Error::Invalid(format!("the brain cannot read {}", file.path))),
             (Some(0), None) if view.snapshot.is_shallow() => Err(Error::Invalid("the clone lacks history".to_owned())),
             _ => Ok(count),
         }
     }
 
+    /// Counts the differences between the code and the ratified blocks. An organism without blocks has no drift. A
+    /// clone that knows no blocks cannot tell, so the count fails there.
     fn count_drift(&self) -> Result<Option<u32>, Error> {
         let organism = self.brain.organism;
         match (organism.blocks.is_empty(), organism.is_founded) {
@@ -75,7 +83,7 @@ impl Call<'_> {
         }
     }
 
-    /// The notes in this state that count for the caller, newest first.
+    /// The current notes that apply to the caller and are in this state, newest first.
     fn notes_in(&self, state: State) -> Result<Vec<Record>, Error> {
         let memory = self.memory()?;
         let mut notes = Vec::new();
@@ -86,21 +94,23 @@ impl Call<'_> {
         Ok(notes)
     }
 
+    /// Lists the fresh notes on the requested paths. Notes on the files that best match the task's words come first.
     pub(super) fn fresh_notes(&self, request: &FreshNotes) -> Result<Answer, Error> {
         if request.paths.iter().map(|it| it.len() + 1).sum::<usize>() > PATTERN_BYTES_MAX {
             return Err(Error::Invalid(format!("the paths have more than {PATTERN_BYTES_MAX} bytes: name folders")));
         }
+        // The paths are patterns, which match files in the same way as the paths of a block.
         let covers = members(&Block { name: String::new(), paths: request.paths.clone() });
         let mut records = self.notes_in(State::Fresh)?;
         records.retain(|note| note.anchors.iter().any(|it| request.paths.is_empty() || covers(&it.path)));
         let hits = match self.brain.view.seek(&Seek { words: request.task.clone(), limit: None }) {
-            // An empty or very long task gives no order.
+            // `seek` refuses an empty or very long task. The notes then stay in their order, newest first.
             Err(error) if error.is_usage() => Vec::new(),
             other => other?.hits,
         };
         records.sort_by_key(|note| {
-            let first = hits.iter().position(|hit| note.anchors.iter().any(|it| it.path == hit.anchor.path));
-            first.unwrap_or(usize::MAX)
+            let best_rank = hits.iter().position(|hit| note.anchors.iter().any(|it| it.path == hit.anchor.path));
+            best_rank.unwrap_or(usize::MAX)
         });
         let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
         answer.limits.extend(truncated(records.len().saturating_sub(NOTES_MAX), "name fewer paths"));

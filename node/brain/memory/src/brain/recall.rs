@@ -1,4 +1,10 @@
-//! Which records a caller sees, and what has become of each.
+//! Decides which records (notes, locks, reports and so on) a caller sees, and which state each record is in. The
+//! `recall` request lists records directly, and the other requests read them through `Memory`.
+//!
+//! Records never change. A later record, the *successor*, refers to an earlier one in its field `of`. An *audit* is a
+//! promotion, which shares a note with all repositories, or a rejection, which withdraws or refuses that. A *foreign*
+//! note is one that another repository has shared. A *perspective* is a saved query, a *trail* records the steps of a
+//! search, and the *soul* chooses the handover document. An *anchor* is a place in the code that a record is about.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -17,35 +23,39 @@ use crate::pin::{Found, Pin};
 /// The most records in one answer.
 const LISTED_MAX: usize = 100;
 
-/// The records of one call.
+/// The records as they are when one request is answered, with indexes over them.
 pub(super) struct Memory<'a> {
     call: Call<'a>,
     /// The records whose anchors are served, oldest first. Other missions' records are among them.
     entries: Vec<Arc<Entry>>,
-    /// For an id, the record that replaces, continues or settles it.
+    /// Maps the id of a record to the later record that replaces, continues or settles it.
     successors: BTreeMap<String, Arc<Entry>>,
-    /// For the id of a note, its latest promotion or rejection.
+    /// Maps the id of a note to its latest promotion or rejection.
     audits: BTreeMap<String, Arc<Entry>>,
     /// The ids of the shared notes of other repositories.
     foreign: BTreeSet<String>,
 }
 
+/// The remark that an answer leaves out `count` records, or `None` if `count` is 0.
 pub(super) fn truncated(count: usize, advice: &str) -> Option<Limit> {
     let text = format!("records that are not listed: {count}; {advice}");
     (count > 0).then_some(Limit { kind: LimitKind::Truncated, text })
 }
 
 impl<'a> Call<'a> {
-    /// Whether a record counts for the caller. Of another mission's records only the locks do.
+    /// Whether a record applies to the caller. Locks apply to everyone, and so do records written outside a mission.
+    /// Any other record applies only inside its own mission.
     pub(super) fn reaches(&self, body: &Body) -> bool {
         body.kind == Kind::Lock || body.mission.is_none() || body.mission.as_ref() == self.mission_id()
     }
 
+    /// Whether all files and folders that the record refers to are within the served paths.
     pub(super) fn is_served(&self, body: &Body) -> bool {
         body.pins.iter().all(|it| self.brain.paths.permits(&it.anchor.path))
             && body.paths.iter().all(|it| self.brain.serves(it))
     }
 
+    /// Turns the *carry-forward* of ended missions, the texts that were approved for later missions, into notes.
     fn carry_forward(&self) -> Vec<Arc<Entry>> {
         let mut notes = Vec::new();
         for mission in &self.brain.organism.missions {
@@ -63,10 +73,13 @@ impl<'a> Call<'a> {
         notes
     }
 
+    /// Loads this repository's records, the shared notes and the carry-forward. Leaves out the records about files that
+    /// are not served, and the replies to those records.
     pub(super) fn memory(&self) -> Result<Memory<'a>, Error> {
         let Brain { store, shared, .. } = self.brain;
-        let own = store.entries()?;
-        let shared = if std::ptr::eq(store, shared) { own.clone() } else { shared.entries()? };
+        let own_entries = store.entries()?;
+        // In a clone, both are the same store.
+        let shared = if std::ptr::eq(store, shared) { own_entries.clone() } else { shared.entries()? };
         let mut memory = Memory {
             call: *self,
             entries: self.carry_forward(),
@@ -75,15 +88,15 @@ impl<'a> Call<'a> {
             foreign: BTreeSet::new(),
         };
         let mut hidden = BTreeSet::new();
-        for entry in own.iter().filter(|it| !it.body.is_audit()) {
+        for entry in own_entries.iter().filter(|it| !it.body.is_audit()) {
             let body = &entry.body;
             if let Some(of) = body.of.as_ref()
                 && self.reaches(body)
             {
                 memory.successors.insert(of.clone(), entry.clone());
             }
-            let answers_hidden = body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
-            if self.is_served(body) && !answers_hidden {
+            let is_reply_to_hidden = body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
+            if self.is_served(body) && !is_reply_to_hidden {
                 memory.entries.push(entry.clone());
             } else {
                 hidden.insert(entry.id.clone());
@@ -94,14 +107,16 @@ impl<'a> Call<'a> {
         Ok(memory)
     }
 
+    /// Shows the requested record with its history, or lists the latest records if the request has no id.
     pub(super) fn recall(&self, request: &Recall) -> Result<Answer, Error> {
         let memory = self.memory()?;
-        // A maintainer may read what missions have written. No query shows it.
+        // Here a maintainer may also read the records of other missions. Queries such as `seek` never show those.
         let is_visible = |it: &&Arc<Entry>| self.reaches(&it.body) || self.is_maintainer();
         let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
         let listed: Vec<&Arc<Entry>> = match &request.id {
             Some(id) => {
                 let entry = memory.find(id, is_visible)?;
+                // For a perspective, the answer also has the result of the saved query.
                 if let Some((query, commit)) = &entry.body.query {
                     answer = self.open(&entry.body, *query, commit)?;
                 }
@@ -128,7 +143,7 @@ impl<'a> Call<'a> {
     /// Runs the query of a perspective at its commit, within the paths that are served now.
     pub(super) fn open(&self, body: &Body, query: Query, commit: &str) -> Result<Answer, Error> {
         let mut view = self.brain.view;
-        let old;
+        let rebuilt_snapshot;
         if commit != view.snapshot.commit().to_string() {
             let plan = Plan {
                 commit: view.repository.resolve(commit)?,
@@ -137,9 +152,9 @@ impl<'a> Call<'a> {
                 extractor: view.extractor,
                 progress: &|_| ControlFlow::Continue(()),
             };
-            old = ingest(view.repository, &plan)?.0;
-            // This snapshot was never published.
-            view = View { snapshot: &old, generation: 0, ..view };
+            rebuilt_snapshot = ingest(view.repository, &plan)?.0;
+            // Only published snapshots get a generation number, and this one is built just for this query.
+            view = View { snapshot: &rebuilt_snapshot, generation: 0, ..view };
         }
         let text = body.text.clone();
         Ok(match query {
@@ -154,7 +169,8 @@ impl<'a> Call<'a> {
 }
 
 impl Memory<'_> {
-    /// Adds a promotion or a rejection. Another repository's note enters with its first promotion.
+    /// Adds a promotion or a rejection, unless its note is about files that are not served. The first promotion of
+    /// another repository's note also adds that note. Rejections before that promotion are ignored.
     fn add_audit(&mut self, audit: &Arc<Entry>) {
         let Some(note) = &audit.note else { return };
         let brain = self.call.brain;
@@ -176,16 +192,17 @@ impl Memory<'_> {
         self.entries.push(audit.clone());
     }
 
-    /// The records that count for the caller, oldest first.
+    /// The records that apply to the caller (see `Call::reaches`), oldest first.
     pub(super) fn reached(&self) -> impl DoubleEndedIterator<Item = &Arc<Entry>> {
         self.entries.iter().filter(|it| self.call.reaches(&it.body))
     }
 
+    /// Whether `entry` is a note of another repository, or an audit of such a note.
     pub(super) fn is_foreign(&self, entry: &Entry) -> bool {
         self.foreign.contains(&entry.note.as_deref().unwrap_or(entry).id)
     }
 
-    /// The one record whose id starts with `id`.
+    /// Finds the visible record whose id starts with `id`. Fails if no record matches, or if several do.
     pub(super) fn find(&self, id: &str, is_visible: impl Fn(&&Arc<Entry>) -> bool) -> Result<&Arc<Entry>, Error> {
         let typed = id.parse::<ShortId>().map_err(|it| Error::Invalid(format!("invalid id of a record: {it}")))?;
         let matches = Vec::from_iter(self.entries.iter().filter(is_visible).filter(|it| typed.matches(&it.id)));
@@ -199,6 +216,7 @@ impl Memory<'_> {
 
     /// All revisions of a record, with their replies, promotions and rejections.
     fn history(&self, entry: &Arc<Entry>) -> Vec<&Arc<Entry>> {
+        // Follow the `of` links in both directions, and collect every record that is connected to `entry`.
         let mut neighbours = BTreeMap::<&str, Vec<&str>>::new();
         for (id, of) in self.entries.iter().filter_map(|it| Some((&it.id, it.body.of.as_ref()?))) {
             neighbours.entry(id).or_default().push(of);
@@ -213,23 +231,25 @@ impl Memory<'_> {
         self.entries.iter().filter(|it| ids.contains(it.id.as_str())).collect()
     }
 
-    /// The state of a record, apart from its anchors.
+    /// The state of a record before its anchors are checked. So this never returns `Stale`.
     fn standing(&self, entry: &Entry) -> State {
         let body = &entry.body;
         let call = &self.call;
         let successor_kind = self.successors.get(&entry.id).map(|it| it.body.kind);
-        let audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
-        let has_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
+        // An audit carries the note that it is about.
+        let latest_audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
+        let has_mission_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
         match body.kind {
             Kind::Report if successor_kind == Some(Kind::Reply) => State::Settled,
             _ if successor_kind.is_some() => State::Superseded,
             Kind::Report => State::Open,
-            Kind::Promotion | Kind::Rejection if audit.is_some_and(|it| it.id != entry.id) => State::Superseded,
-            Kind::Note if self.is_foreign(entry) => match audit.map(|it| it.body.kind) {
+            Kind::Promotion | Kind::Rejection if latest_audit.is_some_and(|it| it.id != entry.id) => State::Superseded,
+            // This brain cannot check a foreign note's anchors. The note holds until it is rejected.
+            Kind::Note if self.is_foreign(entry) => match latest_audit.map(|it| it.body.kind) {
                 Some(Kind::Promotion) => State::Unchecked,
                 _ => State::Superseded,
             },
-            _ if has_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => State::Expired,
+            _ if has_mission_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => State::Expired,
             _ => State::Fresh,
         }
     }
@@ -238,12 +258,13 @@ impl Memory<'_> {
         !matches!(self.standing(entry), State::Superseded | State::Settled | State::Expired)
     }
 
-    /// A record as an answer shows it, with its anchors checked against the snapshot.
+    /// Converts a record to the form that answers show, with its anchors checked against the snapshot.
     pub(super) fn show(&self, entry: &Entry) -> Result<Record, Error> {
         let body = &entry.body;
         let mut anchors = Vec::new();
         let mut changed = Vec::new();
         for pin in &body.pins {
+            // These anchors refer to another repository or to the saved query's commit, so they are not checked.
             let found = if self.is_foreign(entry) || body.kind == Kind::Perspective {
                 Found::Fresh(pin.anchor.clone())
             } else {
@@ -254,7 +275,7 @@ impl Memory<'_> {
                     anchors.push(anchor);
                     continue;
                 }
-                // The soul names a document, whatever its text is.
+                // A soul only says which document to show, so an edit of that document does not make it stale.
                 Found::Changed if body.kind == Kind::Soul => None,
                 Found::Changed => Some("has changed"),
                 Found::Gone => Some("is gone"),
@@ -263,7 +284,7 @@ impl Memory<'_> {
             anchors.push(pin.anchor.clone());
         }
         let standing = self.standing(entry);
-        // A later step continues a trail, and replaces nothing.
+        // A trail's successor is its next step, not a replacement. So an earlier step is still fresh or stale.
         let is_continued_trail = standing == State::Superseded && body.kind == Kind::Trail;
         let state = if standing != State::Fresh && !is_continued_trail {
             standing
@@ -272,6 +293,7 @@ impl Memory<'_> {
         } else {
             State::Stale
         };
+        // The audit tells from which repository a shared note comes.
         let is_shared = |it: &&Arc<Entry>| it.body.kind == Kind::Promotion || self.is_foreign(entry);
         let audit =
             if body.is_audit() { Some(entry) } else { self.audits.get(&entry.id).filter(is_shared).map(Arc::as_ref) };

@@ -1,5 +1,10 @@
-//! Drafts a record for its author, and stores it once it is signed. The rules are checked both times, because an author
-//! can sign anything.
+//! Writes a record, such as a note, in two requests. `draft` builds the record and returns it to its author. The author
+//! signs the draft and sends it back, and `store` saves it. Both requests check the rules, because an author can sign
+//! anything.
+//!
+//! A record's field `of` has the id of the earlier record that it follows. An *audit* is a promotion, which shares a
+//! note with all repositories, or a rejection, which withdraws or refuses that. A *perspective* is a saved query, and
+//! the *soul* chooses the handover document. In an organism, the *maintainers* are its persons.
 
 use std::sync::Arc;
 
@@ -21,11 +26,13 @@ fn refuse_unless(holds: bool, reason: &str) -> Result<(), Error> {
 }
 
 impl Call<'_> {
-    /// The mission that a new record of this kind belongs to.
+    /// The mission that a new record of this kind belongs to. `None` if the caller works in no mission, or if records
+    /// of this kind never belong to a mission.
     fn mission_for(&self, kind: Kind) -> Option<String> {
         self.mission_id().filter(|_| matches!(kind, Kind::Note | Kind::Trail | Kind::Perspective | Kind::Lock)).cloned()
     }
 
+    /// Builds and checks the requested record, and returns it for the author to sign. Stores nothing.
     pub(super) fn draft(&self, request: &Remember) -> Result<Answer, Error> {
         check_sizes(&request.text, request.on.len(), &request.evidence)?;
         let view = self.brain.view;
@@ -46,17 +53,21 @@ impl Call<'_> {
             query: query.map(|it| (it, view.snapshot.commit().to_string())),
             ..Body::default()
         };
-        self.add_places(&mut body, &request.on, previous.filter(|it| it.body.kind == kind && !memory.is_foreign(it)))?;
+        let previous_revision = previous.filter(|it| it.body.kind == kind && !memory.is_foreign(it));
+        self.add_places(&mut body, &request.on, previous_revision)?;
         if body.is_audit() {
+            // An audit embeds the signed note. `previous` is that note, or an earlier audit that embeds it.
             body.note = previous.map(|it| it.note.as_ref().unwrap_or(it).line());
         }
         if kind == Kind::Soul && body.of.is_none() {
+            // A new soul replaces the current one, even if the request does not say so.
             body.of =
                 memory.reached().rfind(|it| it.body.kind == kind && memory.is_current(it)).map(|it| it.id.clone());
         }
         body.validate()?;
         self.check(&body, &memory)?;
         if let Some((query, commit)) = &body.query {
+            // Run the query once, so that a query that fails is not saved.
             self.open(&body, *query, commit)?;
         }
         Ok(Answer {
@@ -65,7 +76,8 @@ impl Call<'_> {
         })
     }
 
-    /// Resolves the anchors of a record. Without any, a note or a lock keeps those of its previous revision.
+    /// Resolves the places listed in `on`, and adds them to `body`: as paths for a lock, and otherwise as pins. If `on`
+    /// is empty, a note or a lock keeps the places of its previous revision.
     fn add_places(&self, body: &mut Body, on: &[String], previous: Option<&Arc<Entry>>) -> Result<(), Error> {
         let view = &self.brain.view;
         let path_of = |spec: &String| if spec.contains(':') { Ok(view.anchor(spec)?.path) } else { plain_path(spec) };
@@ -77,28 +89,31 @@ impl Call<'_> {
             }
             _ => body.pins = on.iter().map(|it| Pin::new(view, it)).collect::<Result<_, _>>()?,
         }
-        // The target hides the perspective when its file is no longer served.
+        // Pin the target of a saved `impact` query, so that the perspective is hidden if that file stops being served.
         if on.is_empty() && matches!(body.query, Some((Query::Impact, _))) {
             body.pins.extend(Pin::new(view, &body.text).ok());
         }
         Ok(())
     }
 
+    /// Verifies and stores a signed draft. `signed` is the record's line in hexadecimal.
     pub(super) fn store(&self, signed: &str) -> Result<Answer, Error> {
         let line = hex::decode(signed).map_err(|_| Error::Invalid("a signed record must be hexadecimal".to_owned()))?;
         let entry = Arc::new(Entry::open(&line).map_err(|error| Error::Refused(error.to_string()))?);
         let body = &entry.body;
         let subject = &self.caller.subject;
-        let has_key = entry.sealed.as_ref().is_some_and(|it| self.brain.organism.is_key_of(subject, &it.key));
+        let is_signed_by_caller =
+            entry.sealed.as_ref().is_some_and(|it| self.brain.organism.is_key_of(subject, &it.key));
         refuse_unless(
-            body.author == *subject && has_key,
+            body.author == *subject && is_signed_by_caller,
             "a record needs its caller as the author, and the signature of the caller's enrolled key",
         )?;
         refuse_unless(body.repository == self.brain.name, "the record is for another repository")?;
         let store = if body.is_audit() { self.brain.shared } else { self.brain.store };
-        // A repeat of a stored record succeeds, even if these checks fail by now.
-        let is_allowed = self.check_signed_draft(body);
-        let revision = store.insert(&entry, |entries| is_allowed.and_then(|()| self.check_revision(body, entries)))?;
+        // Do not return this error yet. If the record is already stored, `insert` ignores the checks, so that a
+        // repeated request succeeds even if they fail by now.
+        let draft_check = self.check_signed_draft(body);
+        let revision = store.insert(&entry, |entries| draft_check.and_then(|()| self.check_revision(body, entries)))?;
         let records = vec![self.memory()?.show(&entry)?];
         let reason = format!("the {} is stored", body.kind.word());
         Ok(Answer { records, revision: Some(revision), ..self.brain.view.answer(Verdict::Act, reason) })
@@ -116,6 +131,7 @@ impl Call<'_> {
     /// Refuses an update of a revision that another record has already replaced.
     fn check_revision(&self, body: &Body, entries: &[Arc<Entry>]) -> Result<(), Error> {
         let Some(updated) = &body.of else { return Ok(()) };
+        // Follow the chain of successors to the latest revision. `entries` is oldest first, so one pass is enough.
         let rivals = entries.iter().filter(|it| it.body.is_audit() == body.is_audit() && self.reaches(&it.body));
         let mut latest = updated;
         for entry in rivals {
@@ -133,13 +149,13 @@ impl Call<'_> {
         refuse_unless(body.kind != Soul || self.is_maintainer(), "only a maintainer chooses the soul")?;
         let Some(id) = &body.of else { return Ok(()) };
         let previous = memory.reached().find(|it| it.id == *id).ok_or_else(|| Error::NoRecord(id.clone()))?;
-        let fits = match (body.kind, previous.body.kind) {
+        let may_follow = match (body.kind, previous.body.kind) {
             (Reply, kind) => kind == Report,
             (Promotion, kind) => matches!(kind, Note | Rejection),
             (Rejection, kind) => matches!(kind, Note | Promotion),
             (kind, previous) => kind == previous,
         };
-        if !fits {
+        if !may_follow {
             return Err(Error::Invalid(format!(
                 "{id} is a {}, and a {} cannot follow it",
                 previous.body.kind.word(),
@@ -147,8 +163,8 @@ impl Call<'_> {
             )));
         }
         refuse_unless(!memory.is_foreign(previous), "a shared note is changed in the repository that it comes from")?;
-        let is_own = previous.body.author == body.author || self.is_maintainer();
-        refuse_unless(body.kind != Lock || is_own, "only its author or a maintainer changes a lock")?;
+        let is_author_or_maintainer = previous.body.author == body.author || self.is_maintainer();
+        refuse_unless(body.kind != Lock || is_author_or_maintainer, "only its author or a maintainer changes a lock")?;
         if !body.is_audit() {
             return Ok(());
         }
@@ -158,9 +174,9 @@ impl Call<'_> {
             "a mission's notes and its carry-forward cannot be shared: write a note outside the mission",
         )?;
         refuse_unless(body.note == Some(note.line()), "the record holds another note than it names")?;
-        let withdraws = body.kind == Rejection && note.body.author == body.author;
+        let withdraws_own_note = body.kind == Rejection && note.body.author == body.author;
         refuse_unless(
-            !previous.body.is_audit() || is_own || withdraws,
+            !previous.body.is_audit() || is_author_or_maintainer || withdraws_own_note,
             "only its author or a maintainer overturns a promotion or a rejection",
         )?;
         if body.kind == Promotion {
@@ -176,7 +192,8 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Whether the signatures show a maintainer as the author, or the caller as a second subject.
+    /// Whether the caller may promote `note`. Either a maintainer has written and signed the note, or the caller is a
+    /// second party: neither the note's author nor the owner of the key that signed it.
     fn is_vouched_for(&self, note: &Entry) -> bool {
         let organism = self.brain.organism;
         let author = &note.body.author;

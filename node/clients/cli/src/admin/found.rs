@@ -1,4 +1,8 @@
-//! `redlatch init`, `enrol`, `found` and `admit`.
+//! `redlatch init`, `enrol`, `found` and `admit`: the commands that create an organism and add parties to it.
+//!
+//! A *party* is a node, a service or a person. `enrol` creates a party's keys on its own host. `found` makes a
+//! production organism from these enrolments, and `admit` adds a party later. `init` creates a development organism in
+//! one step.
 
 use std::path::PathBuf;
 
@@ -164,6 +168,7 @@ fn signed_text(answer: &SignedFounding) -> String {
     ])
 }
 
+/// The text that says who has agreed to begin the new organism's journal, and who has not agreed yet.
 pub(super) fn founding_text(answer: &FoundingAnswer) -> String {
     let state = match (answer.begun, answer.missing.is_empty()) {
         (true, _) => "the journal has begun".to_owned(),

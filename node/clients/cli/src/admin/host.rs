@@ -1,4 +1,5 @@
-//! `redlatch install`, `firewall`, `certificate` and `doctor`.
+//! `redlatch install`, `firewall`, `certificate` and `doctor`: the commands that set up and check one host of an
+//! organism. The host's *party* is the node, service or person that runs there.
 
 use std::path::Path;
 
@@ -26,31 +27,34 @@ pub(crate) enum CertificateCommand {
 
 pub(crate) async fn install(request: &Install, common: &Common) -> Done {
     let Installed { party, mut problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
-    let mut agreed = String::new();
+    let mut agreement_text = String::new();
     if request.agree && problem.is_none() {
         match agree(Path::new(&party.answer.folder), common).await {
-            Ok(answer) => agreed = format!("\n{}", founding_text(&answer)),
+            Ok(answer) => agreement_text = format!("\n{}", founding_text(&answer)),
             Err(failure) => problem = Some(failure),
         }
     }
-    let done = common.print_result(Unsuccessful::unless(problem, party.answer), |it| installed_text(it) + &agreed);
+    let done =
+        common.print_result(Unsuccessful::unless(problem, party.answer), |it| installed_text(it) + &agreement_text);
     party.advice.iter().for_each(|it| output::note(it));
     done
 }
 
-/// Agrees to the installed copy of the bundle, because the person has compared the fingerprint of exactly these bytes.
+/// Agrees, as a person, to begin the new organism's journal. Uses the installed copy of the bundle, because the person
+/// has compared the fingerprint of exactly these bytes.
 async fn agree(folder: &Path, common: &Common) -> Result<FoundingAnswer, Failure> {
     let client = Common { config: Some(folder.join("client.toml")), ..common.clone() }.client("approver")?;
     found::agree(&client, &Agree { bundle: folder.join("bundle") }).await
 }
 
-/// Prints no text without a change, because a timer runs this command.
+/// Updates the firewall's rules. Prints nothing if no file has changed, because a timer runs this command.
 pub(crate) async fn firewall(request: &Firewall) -> Done {
     firewall::refresh(request).await?.iter().for_each(|it| output::note(&format!("wrote {it}")));
     Ok(0)
 }
 
-/// Asks whether the fingerprints are the same. Only the full word `same` counts as yes.
+/// Asks whether the fingerprint on the screen is the one that `sender`, who has sent the file to install, reads out.
+/// Only the full word `same` counts as yes.
 fn is_same_fingerprint(sender: &str) -> Result<bool, Failure> {
     screen::check_terminal().map_err(|_| {
         let text = "cannot ask for the fingerprint: standard input is not a terminal";

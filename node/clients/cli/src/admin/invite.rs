@@ -1,4 +1,5 @@
-//! `redlatch invite` and `redlatch join`, and the name that `redlatch attach` gives to an agent.
+//! The commands that bring a newcomer into an organism. `redlatch invite` prints a link, with which the newcomer runs
+//! `redlatch join`. `redlatch attach` connects a coding agent to redlatch's tools.
 
 use redlatch_admin::dev;
 use redlatch_admin::found::Installed;
@@ -22,6 +23,8 @@ pub(crate) async fn join(request: &Join, common: &Common) -> Done {
     done
 }
 
+/// Runs `attach`. In a development organism, the agent first gets a subject of its own, which is admitted if it is new.
+/// `--undo` has no default agent name, and so skips that step.
 pub(crate) async fn attach(request: &Attach, common: &Common) -> Done {
     match request.default_agent_name() {
         Some(name) => request.run(&dev::own_agent(common, name).await?).await,

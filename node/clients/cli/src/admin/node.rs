@@ -1,4 +1,5 @@
-//! `redlatch node`.
+//! `redlatch node`: the commands with which an operator adds, promotes, removes and rejoins the journal's nodes, and
+//! checks a node's configuration.
 
 use std::path::PathBuf;
 
@@ -88,6 +89,7 @@ pub(crate) async fn run(command: &NodeCommand, common: &Common) -> Done {
             node::promote(&client()?, node, *unseen, proposal.terms()).await
         }
         NodeCommand::Remove { node, proposal } => node::remove(&client()?, node, proposal.terms()).await,
+        // The remaining commands make no proposal, and print their own answer.
         NodeCommand::Config { command } => return write(config_text(command)?),
         NodeCommand::Describe { file } => {
             return write(record::text(&record::of(&node::files(file)?)));

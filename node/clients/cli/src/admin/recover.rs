@@ -1,4 +1,7 @@
-//! `redlatch recover` and `redlatch restore`.
+//! `redlatch recover` and `redlatch restore`, which continue an organism after a majority of its nodes is lost.
+//!
+//! `recover collect` completes a backup with what the *survivors*, the parties that still run, know. `recover draft`
+//! writes the act for the root to sign. `restore` then rebuilds a node's store from the backup and the signed act.
 
 use std::path::{Path, PathBuf};
 
@@ -67,6 +70,7 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
     let confirm = || Ok(arguments.yes || ask("type `restore` to begin a new history", "restore")?);
     let restored = match (&arguments.act, &common.dir) {
         (Some(act), _) => {
+            // Use the installed configuration only if neither `--config` nor the environment names a file.
             let installed =
                 Some(Path::new(NODE_FILE)).filter(|it| it.exists() && environment::variable(ENV_FILE).is_none());
             let sources = Sources::of_process(common.config.as_deref().or(installed), RESERVED)?;

@@ -1,4 +1,5 @@
-//! `redlatch root`.
+//! `redlatch root`: the three steps of an *act*, an order signed with the organism's offline root key. An operator
+//! writes it with `draft`, the key's holder signs it offline with `sign`, and an operator submits it with `bring`.
 
 use std::path::PathBuf;
 

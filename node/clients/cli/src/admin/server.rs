@@ -1,4 +1,7 @@
-//! `redlatch server`. Questions and progress go to standard error, because standard output has only the root's key.
+//! `redlatch server`: founds, backs up, restores and removes an organism that runs on a single server. This file also
+//! implements `Dialogue`, through which `redlatch-admin` asks the administrator questions.
+//!
+//! Questions and progress go to standard error, because standard output is reserved for the root's private key.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -11,7 +14,7 @@ use redlatch_admin::server::{self, Dialogue, FoundServer, RemoveServer, RestoreS
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::{Done, output};
 
-/// Longest answer, in bytes.
+/// No further line of the administrator's answer is read once it has this many bytes.
 const ANSWER_BYTES_MAX: usize = 4_096;
 
 #[derive(Subcommand)]
@@ -59,6 +62,7 @@ pub(crate) async fn run(command: &ServerCommand) -> Done {
     Ok(0)
 }
 
+/// Asks `question`, and reads lines until the answer contains `end`, is too long, or the input ends.
 fn read(question: &str, end: &str) -> Result<Secret, Failure> {
     let _ = write!(io::stderr(), "{question}:{}", if io::stdin().is_terminal() { " " } else { "\n" });
     let mut text = Secret::new(String::with_capacity(ANSWER_BYTES_MAX));
@@ -69,7 +73,8 @@ fn read(question: &str, end: &str) -> Result<Secret, Failure> {
     Ok(Secret::new(text.trim().to_owned()))
 }
 
-/// Whether the output goes to a reader, and neither to a file nor to `/dev/null`.
+/// Whether the output goes to a terminal, a pipe or a socket. A file would store the root's key on this server, and
+/// `/dev/null` would lose it.
 fn has_reader(output: &File) -> bool {
     output.is_terminal() || output.metadata().is_ok_and(|it| it.file_type().is_fifo() || it.file_type().is_socket())
 }
@@ -80,10 +85,11 @@ impl Dialogue for Terminal {
     }
 
     fn ask_secret(&self, question: &str, end: &str) -> Result<Secret, Failure> {
-        let set = |mode: &str| io::stdin().is_terminal() && Command::new("stty").arg(mode).status().is_ok();
-        set("-echo");
+        let set_terminal = |mode: &str| io::stdin().is_terminal() && Command::new("stty").arg(mode).status().is_ok();
+        set_terminal("-echo");
         let answer = read(question, end);
-        if set("echo") {
+        if set_terminal("echo") {
+            // The terminal has not echoed the person's line end either.
             let _ = writeln!(io::stderr());
         }
         answer

@@ -1,5 +1,6 @@
-//! The text output of `intent show`: first the result, then the votes and findings, then every step, then advice. The
-//! cause of a reset comes last, as the words of its author. Only `--verbose` lists the votes of a unanimous decision.
+//! The text output of `intent show`: first the result, then the votes and findings, then every step, then advice.
+//! If the intent is a reset, the cause that its proposer has written comes last, marked as that proposer's own words.
+//! The votes of a unanimous decision are listed only with `--verbose`.
 
 use std::collections::BTreeSet;
 
@@ -44,17 +45,19 @@ pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
     }
     if let (_, Some(cause)) = screen::split_cause(&report.change) {
         text += "\n";
-        // The answer goes to standard output. Its terminal must not break the lines again.
+        // Wrap to the width of standard output, where the answer goes, so that the terminal does not break the lines
+        // again.
         let columns = screen::columns(std::io::stdout());
         text += &screen::frame(&report.proposer, &[("cause", cause)], columns);
     }
     text
 }
 
+/// The labelled lines at the top of the report. `lists_votes` says whether the table of votes follows.
 fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)> {
     let decision = &report.decision;
     let summary = short(&report.summary);
-    // "declined by bob" begins with the state.
+    // Do not repeat the state if the summary already begins with it, as in "declined by bob".
     let state = if summary.starts_with(&format!("{} by ", report.state)) {
         summary
     } else {
@@ -103,7 +106,8 @@ fn approving(decision: &Decision) -> impl Iterator<Item = &Vote> {
     votes.filter(|it| it.verdict.as_deref() == Some("APPROVE"))
 }
 
-/// The table of votes. It has a column for signers if there is a group signature.
+/// The headings and rows of the table of votes. If the verifiers have signed the decision jointly, a further column
+/// says who has taken part in that signature.
 fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let signed = !decision.signers.is_empty();
     let row = |vote: &Vote| {
@@ -123,8 +127,8 @@ fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
     (headings, decision.votes.iter().map(row).collect())
 }
 
-/// The table of findings, each with the verifiers that reported it. Findings of few verifiers come first, because they
-/// show where the verifiers differ.
+/// The table of findings, each with the verifiers that reported it. The findings that the fewest verifiers
+/// have reported come first, because they show where the verifiers differ.
 fn findings(decision: &Decision) -> Vec<Vec<String>> {
     let mut found: Vec<(&str, &str, Vec<&str>)> = Vec::new();
     for vote in &decision.votes {
@@ -147,6 +151,7 @@ fn findings(decision: &Decision) -> Vec<Vec<String>> {
     found.into_iter().map(row).collect()
 }
 
+/// The table row for one journal entry about the intent.
 fn step(leaf: &IntentLeaf) -> Vec<String> {
     let event = &leaf.leaf.event_view;
     let fields = describe::fields(event).into_iter();
@@ -163,7 +168,7 @@ fn step(leaf: &IntentLeaf) -> Vec<String> {
 fn step_name(event: &EventView) -> String {
     let word = describe::word(event);
     match event {
-        // The journal's word `frozen` would read as a stop.
+        // Avoid the journal's word `frozen`, which a reader would take to mean "stopped".
         EventView::Frozen { .. } => "proposed".to_owned(),
         EventView::Prepared { .. } => format!("{word}: the approval is used up"),
         EventView::Committed { .. } => format!("{word}: the decision is final"),

@@ -1,4 +1,5 @@
-//! What `land` prints without `--verbose`.
+//! The short output of `land`, which is printed without `--verbose`. The client reports each step of a landing
+//! as *progress*, and `Summary` sorts these reports into three groups:
 //!
 //! ```text
 //!   progress ─┬─ the target, a warning, a call for persons ─▶ printed at once, and only once
@@ -6,7 +7,8 @@
 //!             └─ what the landing waits for ────────────────▶ one line that a terminal redraws
 //! ```
 //!
-//! A landing can be checked and decided several times, and the answer has only the last results.
+//! A landing can be checked and decided several times. The *answer*, which is printed at the end, has only the last
+//! results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +29,7 @@ const DIGEST_DIGITS: usize = 64;
 pub(super) struct Summary {
     /// What the landing is waiting for.
     pub(super) waits_for: String,
+    /// Whether the landing's target has been reported already.
     has_begun: bool,
     /// The line of each check that has not ended.
     running: BTreeMap<Name, String>,
@@ -34,13 +37,15 @@ pub(super) struct Summary {
     passed: BTreeMap<Name, String>,
     /// Who has decided.
     decision: Option<String>,
-    /// Who has declined, and why. A refusal names them itself, so only a good landing prints them.
+    /// Who has declined, and why. Printed only if the landing succeeds, because a refusal's own text has them already.
     declines: BTreeSet<String>,
+    /// The urgent lines that were printed already, so that none is repeated.
     printed: BTreeSet<String>,
 }
 
 impl Summary {
-    /// Takes in one step, and returns the lines to print now.
+    /// Records one step, and returns the lines to print now. If the step has a new urgent line, the checks that have
+    /// passed so far are printed before it.
     pub(super) fn add(&mut self, progress: &Progress) -> Vec<String> {
         match self.urgent_line(progress) {
             Some(line) if self.printed.insert(line.clone()) => self.take_checks().into_iter().chain([line]).collect(),
@@ -48,11 +53,13 @@ impl Summary {
         }
     }
 
-    /// Stores a step, or returns its line if that cannot wait for the answer.
+    /// Records a step, and returns its line if that line must be printed at once. Each arm of the `match` either gives
+    /// the new text of `waits_for`, or returns early.
     fn urgent_line(&mut self, progress: &Progress) -> Option<String> {
         self.waits_for = match progress {
             Progress::Landing(..) => {
                 self.waits_for = "uploading the commit".to_owned();
+                // Print the target only the first time.
                 return short_line(progress).filter(|_| !std::mem::replace(&mut self.has_begun, true));
             }
             Progress::Check(name, state) => return self.add_check(name, state),
@@ -84,6 +91,7 @@ impl Summary {
         None
     }
 
+    /// Records the new state of a check. Returns the check's line only if the check has ended without passing.
     fn add_check(&mut self, name: &Name, state: &str) -> Option<String> {
         let line = wording::check_line(name, state);
         if state.starts_with("running ") || state.starts_with("waiting ") {
@@ -100,7 +108,8 @@ impl Summary {
         None
     }
 
-    /// One line for all passed checks.
+    /// Removes the passed checks that are not printed yet, and returns one line for all of them. `None` if there are
+    /// none.
     fn take_checks(&mut self) -> Option<String> {
         let passed = std::mem::take(&mut self.passed);
         if passed.len() < 2 {
@@ -109,7 +118,8 @@ impl Summary {
         Some(format!("checks {} passed", Vec::from_iter(passed.keys().map(|it| format!("\"{it}\""))).join(", ")))
     }
 
-    /// The answer of a good landing: what is checked, who has decided, what has landed where, and what comes next.
+    /// The answer of a successful landing: which checks have passed, who has decided, what has landed where, and what
+    /// comes next.
     pub(super) fn answer(&mut self, landed: &Landed) -> String {
         let Location { address, is_origin, push_command, pull_command } = &landed.location;
         let approval = self.decision.as_deref().unwrap_or("approved");
@@ -144,7 +154,8 @@ fn decision(basis: &str) -> String {
     format!("approved {}", basis.strip_prefix("approved ").unwrap_or(basis))
 }
 
-/// Shortens the ids that a hint passes to these commands.
+/// Finds the full ids that follow one of `commands` in the failure's hint, and shortens them in the hint and in the
+/// text.
 pub(super) fn shorten_ids(mut failure: Failure, commands: &[&str]) -> Failure {
     let advice = failure.hint.clone().unwrap_or_default();
     let arguments = commands.iter().flat_map(|it| advice.split(*it).skip(1));

@@ -1,5 +1,5 @@
-//! The short output's words for checks and refusals. Receipts and the journal keep the original words, which
-//! `--verbose` and JSON show.
+//! Rewords the messages about checks and refusals for the short output of `land`. Receipts and the journal keep the
+//! original words, and `--verbose` and JSON show those. A *finding* is one remark of a runner about a check's run.
 
 use redlatch_client::{Failure, FailureCause};
 use redlatch_terminal::output::progress::short_id;
@@ -18,7 +18,7 @@ const FINDINGS: [(&str, &str); 6] = [
     ),
 ];
 
-/// The line for a check in the state of a `Progress::Check`.
+/// The line for the check `name`. `state` is the text in a `Progress::Check`, such as `passed on RUNNER after 1 s`.
 pub(super) fn check_line(name: &Name, state: &str) -> String {
     let (head, rest) = state.split_once(": ").unwrap_or((state, ""));
     let words = match state.strip_prefix("passed on ").and_then(result) {
@@ -36,7 +36,8 @@ pub(super) fn check_line(name: &Name, state: &str) -> String {
 }
 
 /// Quotes the name in `FILE changes NAME of line 8`, so that a name such as `equal` does not read as part of the sentence.
-/// The finding itself must keep its words: an approval survives a repeated check only if the findings are the same.
+/// This is done here and not in the finding itself, whose words must stay the same: an approval survives a repeated
+/// check only if the findings are unchanged.
 fn quote_item(finding: &str) -> String {
     let Some((change, line)) = finding.rsplit_once(" of line ") else {
         return finding.to_owned();
@@ -49,7 +50,7 @@ fn quote_item(finding: &str) -> String {
     }
 }
 
-/// The duration and the findings in `RUNNER after 1 s: FINDING; FINDING`.
+/// Shortens `RUNNER after 1 s: FINDING; FINDING` to the duration and the reworded findings. `None` for any other text.
 fn result(text: &str) -> Option<String> {
     let (_runner, rest) = text.split_once(" after ")?;
     let (duration, found) = rest.split_once(": ").unwrap_or((rest, ""));
@@ -58,7 +59,8 @@ fn result(text: &str) -> Option<String> {
 }
 
 fn finding(text: &str) -> String {
-    // The runner has the same finding for a changed file, and for a new one in a folder that the setup lists.
+    // The runner says "has changed" both for a changed file and for a new file in a folder that the setup lists. The
+    // new wording fits both cases.
     let cause = text.strip_prefix("the setup ran again, because ");
     if let Some(path) = cause.and_then(|it| it.strip_suffix(" has changed")) {
         return format!("the setup ran again, because it may read {path} or list its folder");
@@ -66,8 +68,10 @@ fn finding(text: &str) -> String {
     FINDINGS.iter().find(|(long, _)| *long == text).map_or(text, |(_, short)| *short).to_owned()
 }
 
-/// The line for a node's note. `None` if it only repeats that a check has passed.
+/// The line for a note that a node has reported. Returns `None` if the note only repeats that a check has passed
+/// without a failed try. If the note suggests `redlatch approve`, adds the command to decline.
 pub(super) fn note(line: String) -> Option<String> {
+    // "0 of the latest N tries failed" does not rule out an earlier failure.
     let has_no_failed_try = line.contains("; 0 of ") && !line.contains("; 0 of the latest ");
     if line.starts_with("check ") && line.contains(": passed on ") && has_no_failed_try {
         return None;
@@ -77,7 +81,7 @@ pub(super) fn note(line: String) -> Option<String> {
     Some(line + decline.as_deref().unwrap_or_default())
 }
 
-/// Rewords the refusals of a working day. The exit code stays.
+/// Rewords the most common refusals: a stop, a commit that has already landed, and a failed check. Keeps the exit code.
 pub(super) fn refusal(mut failure: Failure) -> Failure {
     match failure.cause {
         Some(FailureCause::Stopped) => {
@@ -93,7 +97,8 @@ pub(super) fn refusal(mut failure: Failure) -> Failure {
     failure
 }
 
-/// Rewords the first line. The others are the end of the log.
+/// Rewords the first line of the refusal for a failed check. The other lines are the end of the check's log, and stay
+/// as they are. `None` if the text has another form.
 fn failed_check(text: &str) -> Option<String> {
     let (first, log) = text.split_at(text.find('\n').unwrap_or(text.len()));
     let (name, rest) = first.strip_prefix("refused: check ")?.split_once(" has failed on ")?;

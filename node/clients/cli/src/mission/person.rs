@@ -1,4 +1,5 @@
-//! `redlatch mission confirm`, `answer` and `close`.
+//! `redlatch mission confirm`, `answer` and `close`: the decisions about a mission that a person reads in the terminal
+//! and signs. The mission's agent also uses the options of `close`, to complete its mission or to cancel a draft.
 
 use std::io;
 
@@ -84,7 +85,8 @@ impl Answer {
 }
 
 impl Close {
-    /// What the agent does. `None` if a person ends the mission.
+    /// The agent's act, if these options complete the mission or cancel a draft. `None` if they are a person's decision
+    /// to end the mission without success.
     pub(super) fn ending(&self) -> Option<Act> {
         match (self.outcome, self.draft) {
             _ if self.waive_cleanup => None,

@@ -1,4 +1,7 @@
-//! The texts of `redlatch mission`.
+//! Formats the answers of `redlatch mission` for the terminal.
+//!
+//! A *live* mission is one that has not ended. A *contract* says what a step must make true and how that is proven.
+//! The *record* of an ended mission is the file for people that `mission export` writes.
 
 use redlatch_client::answer::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, MissionWait, NextStep,
@@ -12,7 +15,7 @@ use redlatch_terminal::output;
 /// What people read about an ended mission until an operator has exported it.
 const RECORD_PENDING: &str = "human record pending";
 
-/// Most characters of a text in a table. JSON has the whole text.
+/// A table cuts each text to this many characters. JSON has the whole text.
 const TEXT_CHARS_MAX: usize = 80;
 
 pub(super) fn list_text(answer: &LiveMissions) -> String {
@@ -27,6 +30,7 @@ pub(super) fn list_text(answer: &LiveMissions) -> String {
 }
 
 fn row(it: &LiveMission) -> Vec<String> {
+    // A mission waits in the queue, holds the slot (the right to work), or is still a draft.
     let place = match &it.queue {
         Some(queue) => format!("queue {queue}"),
         None if it.has_slot => "slot".to_owned(),
@@ -42,6 +46,7 @@ fn row(it: &LiveMission) -> Vec<String> {
     ]
 }
 
+/// The text of the next step, with a remark if a stop blocks the mission.
 fn with_stop(next: &str, stopped_by: Option<&str>) -> String {
     match stopped_by {
         Some(code) => format!("{next} (stopped: {code})"),
@@ -49,6 +54,7 @@ fn with_stop(next: &str, stopped_by: Option<&str>) -> String {
     }
 }
 
+/// The labelled lines for the note that the mission has `received`, and for a worker's run.
 fn run_pairs(run: Option<&MissionRun>, received: Option<&String>) -> Vec<(&'static str, String)> {
     let mut pairs = Vec::from_iter(received.map(|it| ("received note", it.clone())));
     if let Some(run) = run {

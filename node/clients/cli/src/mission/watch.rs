@@ -1,4 +1,5 @@
-//! `redlatch mission watch`.
+//! `redlatch mission watch`: prints a mission's events and the live log of its runs, until the mission ends or waits
+//! for a person. The last update decides the exit code.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::MissionUpdate;
@@ -40,6 +41,7 @@ fn exit_code(update: &MissionUpdate) -> ExitCode {
 
 fn text(update: &MissionUpdate) -> String {
     let mission = &update.mission;
+    // Leave out the events that only reserve budget, because there are many of them. JSON still has them.
     let event = update.event.iter().filter(|it| !it.is_reservation()).map(|it| {
         format!(
             "{:>4}  {:<20}  {:<10}  {}",

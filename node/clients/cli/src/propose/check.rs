@@ -1,4 +1,5 @@
-//! The options of `redlatch propose check`.
+//! The options of `redlatch propose check`, and their conversion into the check to propose. The command either defines
+//! or removes a whole check, or changes a few options of a check that is already in force.
 
 use clap::Args;
 use redlatch_client::propose::{self, CHECK_SECONDS, Check};
@@ -95,6 +96,7 @@ struct CiOptions {
 }
 
 impl CiOptions {
+    /// The CI result that these options select. `None` if the check is not run by the forge's CI.
     fn named(self) -> Option<propose::Ci> {
         let kinds = [("workflow", self.workflow), ("status", self.status), ("check_run", self.check_run)];
         let (kind, name) = kinds.into_iter().find_map(|(kind, name)| Some((kind.to_owned(), name?)))?;
@@ -102,7 +104,8 @@ impl CiOptions {
     }
 }
 
-// The options about the tests of a check. A doc comment would become the help of their command.
+// The options about the tests of a check. This is no doc comment, because clap would print that as the help of each
+// command that includes these options.
 #[derive(Args)]
 pub(crate) struct TestOptions {
     /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Default: the usual
@@ -118,7 +121,8 @@ pub(crate) struct TestOptions {
 }
 
 impl NamedCheck {
-    /// The typed check, or else the one in force with the typed options.
+    /// The check to propose. With `--command`, `--ci` or `--remove`, the options describe the whole check. Otherwise
+    /// this fetches the check that is in force, and changes only its report and its tries.
     pub(super) async fn check(self, common: &Common) -> Result<Check, Failure> {
         let is_whole = self.command.is_some() || self.remove || self.by_ci.ci.is_some();
         let protection = if self.report {
@@ -133,13 +137,15 @@ impl NamedCheck {
         if !is_whole {
             check = check_in_force(&check, common).await?;
         }
-        let old = check.options();
-        let options = CheckOptions::new(protection.unwrap_or(old.protection), tries.or(old.tries));
-        Ok(check.with_options(options.with_overlay(old.allows_overlay)))
+        let current_options = check.options();
+        let options =
+            CheckOptions::new(protection.unwrap_or(current_options.protection), tries.or(current_options.tries));
+        Ok(check.with_options(options.with_overlay(current_options.allows_overlay)))
     }
 }
 
-/// The check that `typed` names. It must say nothing else, because that would be ignored.
+/// Fetches the check in force that has the name and repository of `typed`. Fails if `typed` sets any other field,
+/// because that setting would be ignored.
 async fn check_in_force(typed: &Check, common: &Common) -> Result<Check, Failure> {
     let usage = |text: String| Failure::new(ExitCode::Usage, text);
     let Check { repository, name, .. } = typed.clone();
@@ -151,6 +157,7 @@ async fn check_in_force(typed: &Check, common: &Common) -> Result<Check, Failure
     let mut checks = rules.constitution.checks.iter();
     let found = checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == typed.name);
     let missing = || usage(format!("{repository} has no check named {}", typed.name)).hint("define it with --command");
+    // `no_test_paths` only turns off the default test paths, so the check keeps exactly the test paths that it has.
     Ok(Check { no_test_paths: true, ..Check::of(found.ok_or_else(missing)?) })
 }
 

@@ -1,4 +1,6 @@
-//! The options of `redlatch propose evidence`.
+//! The options of `redlatch propose evidence`, which changes the evidence rule: the track record that agents and
+//! reviewers need, and the tests that releases need. An option that is not given keeps its current value. "At first" in
+//! a help text gives the value for a new rule.
 
 use std::path::PathBuf;
 
@@ -82,6 +84,7 @@ impl From<EvidenceChange> for Change {
         }
         Change::Evidence(Box::new(Evidence {
             runners: it.runners,
+            // `None` keeps the current reviewers, and an empty list removes them.
             reviewers: (it.no_reviewers || !it.reviewers.is_empty()).then_some(it.reviewers),
             hide_verdicts: it.hide_verdicts,
             spec: Spec {
@@ -98,6 +101,7 @@ impl From<EvidenceChange> for Change {
             mode_delay: it.mode_delay,
             releases: it.releases,
             dropped_releases: it.dropped_releases,
+            // `None` keeps the current release, and `Some(None)` removes it.
             mode_release: (it.no_mode_release || it.mode_release.is_some()).then_some(it.mode_release),
         }))
     }

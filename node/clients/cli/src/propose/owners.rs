@@ -1,4 +1,5 @@
-//! The options of `redlatch propose owners`.
+//! The options of `redlatch propose owners`, which says which persons must approve the actions in a repository, on a
+//! path or on a resource. The command imports a CODEOWNERS file, or sets or removes one rule.
 
 use std::path::{Path, PathBuf};
 
@@ -42,13 +43,14 @@ pub(super) struct OwnersChange {
 impl OwnersChange {
     pub(super) fn change(self) -> Result<Change, Failure> {
         let owned = self.path.map(Owned::Paths).or(self.resource.map(Owned::Resources)).unwrap_or(Owned::Realm);
-        let mut ownership = Ownership::new(if self.remove {
+        let edit = if self.remove {
             OwnersEdit::Remove(owned)
         } else if self.persons.is_empty() {
             OwnersEdit::Import(self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?, self.mappings)
         } else {
             OwnersEdit::Set(owned, self.persons)
-        });
+        };
+        let mut ownership = Ownership::new(edit);
         ownership.realm = self.repository;
         ownership.approvals = self.approvals;
         Ok(Change::Owners(ownership))

@@ -1,4 +1,5 @@
-//! `redlatch red drill`.
+//! `redlatch red drill`: practises a stop. It lands a commit on a scratch branch, lets a RED roll that landing back,
+//! and proposes the reset.
 
 use std::path::PathBuf;
 
@@ -35,11 +36,11 @@ pub(super) async fn run(arguments: Drill, common: &Common) -> Done {
         executor: arguments.executor,
         waive: arguments.waive,
     };
-    // This command takes no event id.
-    let shown = output::reporter();
+    // Show all progress except event ids, because this command has no option that could continue with one.
+    let full_reporter = output::reporter();
     let reporter = Reporter::new(move |progress| match progress {
         Progress::EventId(_) => {}
-        _ => shown.report(progress),
+        _ => full_reporter.report(progress),
     });
     let answer = common.client("operator")?.with_reporter(reporter).drill(&request).await?;
     common.print_answered(&answer, text)

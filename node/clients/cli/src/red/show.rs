@@ -1,4 +1,6 @@
-//! The text of `redlatch red show`.
+//! The text of `redlatch red show`. It shows the stops as three parties see them: the sentinel's outbox of REDs, the
+//! journal's latches, and what the actuator holds (blocks). If a party does not answer, the other parts are still
+//! shown.
 
 use redlatch_client::answer::{Cause, Decimal, Hold, Latch, Outbox, Stop, View};
 use redlatch_client::escape;
@@ -102,6 +104,7 @@ fn rollbacks_text(latches: &[Latch]) -> String {
 fn hold_text(hold: &Hold) -> String {
     let held = if hold.held.is_empty() { "nothing".to_owned() } else { hold.held.join(" ") };
     let last_red = hold.seen_outbox_epoch;
+    // The state of the actuator's connection to the sentinel.
     let line = &hold.sentinel;
     format!("the actuator holds {held}; sentinel: {line}; last RED stored: {last_red}\n")
 }
