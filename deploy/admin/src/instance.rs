@@ -1,10 +1,12 @@
-//! An *instance* is a party that shares its server, so it has a folder, an account and a unit of its own.
+//! An *instance* is a node, verifier, sentinel, actuator or runner that shares its server with other parties. So it has
+//! a folder, a Unix account and a systemd unit of its own. This module derives their names, and the text of the units:
 //!
 //! ```text
 //!   /etc/redlatch/ROLE@NAME ─▶ unit redlatch-ROLE@NAME ─▶ account redlatch-ROLE-NAME ─▶ /var/lib/redlatch-ROLE-NAME
 //! ```
 //!
-//! Its units are copies of the shipped ones with these names, so they have the same restrictions.
+//! `redlatch install` writes the instance's units. They are copies of the shipped units in which only these names and
+//! some paths differ, so they have the same restrictions.
 
 use std::path::{Path, PathBuf};
 
@@ -36,7 +38,7 @@ impl Instance {
         Instance { role: role.to_owned(), name: name.to_owned() }
     }
 
-    /// The instance that has this folder.
+    /// The instance whose folder this is. `None` unless the path ends with `etc/redlatch/ROLE@NAME`.
     pub(crate) fn of(folder: &Path) -> Option<Instance> {
         let folder = std::path::absolute(folder).ok()?;
         let (role, name) = folder.file_name()?.to_str()?.split_once('@')?;
@@ -73,7 +75,7 @@ impl Instance {
         Path::new("/var/lib").join(self.account())
     }
 
-    /// The name of its copy of a shipped unit's file.
+    /// The file name of the instance's copy of a shipped unit: `x.timer` becomes `x@NAME.timer`.
     pub(crate) fn copy_of(&self, unit_file: &str) -> String {
         unit_file.replace('.', &format!("@{}.", self.name))
     }
@@ -92,6 +94,7 @@ impl Instance {
         all.map(|(name, text)| (name, self.adapt(text, programs))).collect()
     }
 
+    /// Rewrites the text of a shipped unit for this instance.
     fn adapt(&self, shipped: &str, programs: &Path) -> String {
         let folder = self.folder().display().to_string();
         let account = self.account();
@@ -103,13 +106,15 @@ impl Instance {
             .replace("redlatch-firewall.service", &self.copy_of("redlatch-firewall.service"))
             .replace("/redlatch firewall\n", &format!("/redlatch firewall --folder {folder}\n"))
             .replace("/usr/bin/redlatch", &programs.join("redlatch").to_string_lossy())
-            // A unit with @ would get a slice of its own, in which its weights have no effect.
+            // By default, systemd puts a unit with @ into a slice of its own. There, the unit's weights would have no
+            // effect against other services.
             .replace("[Service]\n", "[Service]\nSlice=system.slice\n");
         format!("# `redlatch install` replaces this file. Make your changes with `systemctl edit`.\n{text}")
     }
 }
 
-/// Corrects the unit's name in a command, if the party in `folder` is an instance.
+/// Returns `command` with the instance's unit name in place of `redlatch-ROLE`. If the party in `folder` is not an
+/// instance, the command stays as it is.
 pub(crate) fn with_unit_of(folder: &Path, command: &str) -> String {
     match Instance::of(folder) {
         Some(it) => command.replace(&format!("redlatch-{}", it.role), &it.unit()),

@@ -5,6 +5,9 @@
 //!                                └── the code, by another channel ──▶ persons compare it, and decide
 //! ```
 //!
+//! The *served console* is the console that runs on a server, `redlatch console serve`. The *code* is the fingerprint
+//! of the newcomer's keys. The newcomer tells it to the persons, so they notice if a thief has used the link instead.
+//!
 //! The journal knows no invitations. A link only makes the console propose what an operator could propose by hand.
 
 mod change;
@@ -35,10 +38,10 @@ pub use store::{Invitation, Invitations, InvitedRole, Stage, person_key};
 
 /// The default folder of the served console.
 pub const CONSOLE_FOLDER: &str = "/var/lib/redlatch-console";
-/// Default validity of a link.
+/// Default validity of a link, in hours.
 const HOURS: u64 = 24;
 const HOURS_MAX: u64 = 7 * 24;
-/// Pause between two searches for the passkey of a first person.
+/// During a founding, the pause between two checks whether an invited person has sent a passkey.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Options of `redlatch invite`.
@@ -67,7 +70,7 @@ impl Invite {
         Invite { role, name: name.to_owned(), repositories: Vec::new(), hours: HOURS, folder: folder.to_owned() }
     }
 
-    /// Stores the invitation in place of an earlier one for this name. Returns it with its link.
+    /// Stores a new invitation, which replaces any earlier one for this name. Returns the invitation and its link.
     fn create(&self, origin: &str) -> Result<(Invitation, String), Failure> {
         check_name(&self.name).map_err(Failure::usage)?;
         if !(1..=HOURS_MAX).contains(&self.hours) {
@@ -84,7 +87,8 @@ impl Invite {
             expires_at: created_at + self.hours * HOUR_MS,
         };
         Invitations::of_console(&self.folder).add(&invitation)?;
-        // A browser sends no fragment, so the secret reaches no log and no preview of a chat.
+        // The secret is the URL's fragment, after the `#`. Browsers do not send that part, so the secret reaches
+        // neither a server's log nor a chat's link preview.
         Ok((invitation, format!("{origin}{}{secret}", join::LINK_PATH)))
     }
 }
@@ -105,7 +109,8 @@ pub fn invite(request: &Invite) -> Result<Advised<Invited>, Failure> {
 }
 
 /// Invites the persons of a founding, and returns one passkey of each. `confirm` gets a person and a code, and says
-/// whether that person sees this code. If not, the person gets a new link. A repeat keeps the passkeys that exist.
+/// whether that person sees this code. If not, the person gets a new link. A repeated call reuses the passkeys that
+/// persons have already sent.
 ///
 /// # Errors
 /// [`Failure`] if the folder cannot be used, if a link expires, or from `confirm`.
@@ -122,19 +127,19 @@ pub async fn first_passkeys(
         reporter.notice(format!("invitation for {person}: {link}"));
         Ok::<_, Failure>(invitation)
     };
-    let passkey = |invitation: &Invitation| match store.claim_of(invitation) {
+    let received_passkey = |invitation: &Invitation| match store.claim_of(invitation) {
         Ok(Some(Claim::Passkey(key))) if key.app_host_identity.as_str() == origin => Some(*key),
         _ => None,
     };
     let mut invitations = Vec::new();
     for person in persons {
-        let earlier = store.all().into_iter().find(|it| it.name == person.as_str() && passkey(it).is_some());
+        let earlier = store.all().into_iter().find(|it| it.name == person.as_str() && received_passkey(it).is_some());
         invitations.push(earlier.map_or_else(|| invite(person), Ok)?);
     }
     let mut passkeys = Vec::new();
     for (person, mut invitation) in persons.iter().zip(invitations) {
         passkeys.push(loop {
-            match passkey(&invitation) {
+            match received_passkey(&invitation) {
                 Some(key) if confirm(person, &key.fingerprint())? => break key,
                 Some(_) => {
                     reporter.notice(format!("the code differs, so that passkey is dropped: {person} gets a new link"));

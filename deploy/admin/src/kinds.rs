@@ -1,4 +1,5 @@
-//! The kinds of processes of a development organism, and where its folder has their configurations.
+//! The kinds of processes in a development organism, and where each kind has its configuration files in the organism's
+//! folder. `redlatch dev` uses this to find and start the processes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ pub(crate) struct ProcessKind {
     pub(crate) binary: &'static str,
 }
 
-/// All kinds, in the order in which they are started.
+/// The kinds that start first, in the order of their start. The kinds further below start later.
 pub(crate) const PROCESS_KINDS: [ProcessKind; 5] = [
     ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
     ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
@@ -32,7 +33,8 @@ pub(crate) const PROCESS_KINDS: [ProcessKind; 5] = [
 pub(crate) const RUNNER: ProcessKind =
     ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
 
-/// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
+/// The relay, which is the git gate for a forge. It starts last. Nothing waits until it is ready, because it stays
+/// unready as long as a branch on the forge has drifted.
 pub(crate) const RELAY: ProcessKind =
     ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
 
@@ -48,14 +50,15 @@ pub(crate) const GATE_FILE: &str = "gate.toml";
 pub(crate) const GATE: ProcessKind =
     ProcessKind { role: "gate", place: "clients", file: GATE_FILE, binary: "redlatch" };
 
-/// The repository of a gate with hooks, if the organism's folder has it.
+/// The path of the bare repository that a git gate with hooks protects. `file` is the gate's configuration, and
+/// `folder` is the organism's folder. `None` if the gate is a relay, or if the repository is not in that folder.
 pub(crate) fn repository(file: &Path, folder: &Path) -> Option<PathBuf> {
     let config: serde_json::Value = config::load(&Sources::none().file(file)).ok()?;
     let path = folder.join(format!("repositories/{}.git", config["repository"].as_str()?));
     path.canonicalize().ok().filter(|_| !file.with_file_name(FORGE_FILE).exists())
 }
 
-/// The names of the services with this role, in their order.
+/// The possible names of the services with this role, in order: `ROLE`, `ROLE-2`, `ROLE-3` and so on.
 pub(crate) fn names(role: &'static str) -> impl Iterator<Item = String> {
     let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
     [role.to_owned()].into_iter().chain(later)
@@ -71,7 +74,7 @@ pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
 
 /// The kind and the configuration file of the process with this name.
 pub(crate) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), Failure> {
-    // A relay and an effector also have the file of a gate, so the gate comes last.
+    // A relay and an effector also have a `gate.toml`, so the kind `GATE` is tried last.
     for kind in PROCESS_KINDS.into_iter().chain([RELAY, EFFECTOR, BRAIN, GATE]) {
         if let Some(file) = configurations(folder, &kind)?.remove(name) {
             return Ok((kind, file));

@@ -1,16 +1,17 @@
-//! `redlatch-admin`, the typed calls of those who run an organism: found it, install and check its hosts, change its
-//! nodes, draft acts of the root, and recover its journal. It also creates and runs development organisms.
+//! `redlatch-admin` has the functions behind the administrators' commands. They found an organism, install and check
+//! its hosts, change its nodes, draft acts of the root, and recover its journal. The crate also creates and runs
+//! development organisms.
 //!
 //! ```text
 //!   found ─▶ hosts ─▶ doctor, node, root ─▶ after a loss: recover ─▶ restore
 //!   found::init ─▶ dev: all processes on one machine
 //! ```
 //!
-//! The members of a request are the options of its command. A call that signs or replaces something asks its argument
-//! `confirm` first, and changes nothing without a yes.
+//! A function takes a request struct, whose members are the options of its command. A function that signs or replaces
+//! something first calls its argument `confirm`, and changes nothing unless the answer is yes.
 //!
-//! Only [`dev`] may print or read a terminal. This crate must not hold what agents and persons do every day: that is
-//! `redlatch-client`.
+//! Only [`dev`] may print or read a terminal. The daily commands of agents and persons do not belong in this crate, but
+//! in `redlatch-client`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "host"), allow(dead_code, reason = "the commands of a host use these items"))]

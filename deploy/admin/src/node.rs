@@ -5,8 +5,8 @@
 //!   node in quarantine: rejoin ─▶ promote ─▶ approve
 //! ```
 //!
-//! This command only proposes that a node joins, is promoted or leaves. Persons decide. A node that lost its disk
-//! needs no decision to rejoin, as a learner without a vote.
+//! This command only proposes that a node joins, is promoted or leaves. Persons decide. A node that has lost data is in
+//! *quarantine*. It needs no decision to rejoin, because it rejoins as a *learner*, which has no vote.
 
 mod development;
 pub mod record;
@@ -57,7 +57,7 @@ pub async fn join(client: &Client, file: &Path, terms: Terms) -> Result<Answered
 /// Proposes that a learner becomes a voter. It must have caught up; `unseen` skips that check.
 ///
 /// # Errors
-/// [`Failure`] if the node is no such learner, or if the journal refuses the proposal.
+/// [`Failure`] if the node is not a learner, if it has not caught up, or if the journal refuses the proposal.
 pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) -> Result<Answered<Proposed>, Failure> {
     let client = client.for_call().await?;
     let promote = async |in_force: &InForce| {
@@ -82,6 +82,7 @@ pub async fn remove(client: &Client, name: &str, terms: Terms) -> Result<Answere
     propose_change(&client.for_call().await?, content, remove, terms).await
 }
 
+/// Proposes the change of the roster that `change` derives from the rules in force.
 async fn propose_change(
     client: &Client,
     content: Content,
@@ -126,15 +127,15 @@ fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
         .hint(format!("if it is in quarantine, first run redlatch node rejoin {}", node.name)))
 }
 
-/// Asks the node whether it has the current journal. After its promotion it counts for the majority, so until it has
-/// caught up, the other nodes could not afford a failure.
+/// Refuses a node that lags too far behind the others. A promoted node counts when the size of a majority is computed.
+/// So while that node is still catching up, the organism could not afford the failure of another node.
 async fn check_caught_up(client: &Client, node: &RosterNode) -> Result<(), Failure> {
     let node_client = client.node_of_roster(node)?;
     let refuse = |text: String| {
         Err(Failure::new(ExitCode::Unavailable, text).hint("wait and try again, or skip this check with --unseen"))
     };
     let status: ClusterResponse =
-        match client.ask(async |left| node_client.cluster(node.name.as_str(), left).await).await {
+        match client.ask(async |time_left| node_client.cluster(node.name.as_str(), time_left).await).await {
             Ok(status) => status,
             Err(error) => return refuse(format!("{} does not answer: {error}", node.name)),
         };
@@ -168,10 +169,11 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
     loop {
         // Here `--wait` is the time limit, not `--deadline`.
         client.restart_deadline();
-        // This fails without a majority. A store in quarantine then stays as it is, for a recovery.
+        // This call fails if no majority of the nodes answers. The quarantine then does not end, so the node's store
+        // stays as it is for a recovery.
         let in_force = client.in_force().await?;
         let node = find_node(&in_force, name)?;
-        let (shown, is_quarantined) =
+        let (cluster_answer, is_quarantined) =
             client.nodes.shown_or_quarantined(name, ClusterRequest::default(), NODE_TIMEOUT).await;
         if is_quarantined && !has_ended_quarantine {
             if in_force.roster.voters().filter(|it| it.node_id != node.node_id).count() < 2 {
@@ -181,8 +183,9 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
             client.nodes.end_quarantine(name, NODE_TIMEOUT).await?;
             has_ended_quarantine = true;
         }
-        // The node may have been a learner before its quarantine. So after a quarantine, it must also answer again.
-        if node.seat == Seat::Learner && (shown.is_ok() || !has_ended_quarantine) {
+        // A node has rejoined when the roster lists it as a learner. But it may have been a learner before its
+        // quarantine. So if this call has ended a quarantine, the node must also answer requests again.
+        if node.seat == Seat::Learner && (cluster_answer.is_ok() || !has_ended_quarantine) {
             let answer = RejoinedNode {
                 node: node.name.to_string(),
                 number: node.node_id.0.into(),
@@ -199,7 +202,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
                      an emptied node needs a restore: docs/operate/recovery.md",
                 ));
             }
-            let state = if shown.is_ok() { ", and it runs without a quarantine" } else { "" };
+            let state = if cluster_answer.is_ok() { ", and it runs without a quarantine" } else { "" };
             let text = format!("{name} has not rejoined yet: the roster still lists it as a voter{state}");
             return Err(Failure::new(ExitCode::Unavailable, text).hint(
                 "if it has lost data, start it once with `--set rejoin=true` (a service: docs/runbook/lost-node.md), \
@@ -210,7 +213,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
     }
 }
 
-/// Reads a node's configuration, with the variables of this process.
+/// Reads a node's configuration, and applies the settings in this process's environment variables.
 pub fn configuration(file: &Path) -> Result<NodeConfig, Failure> {
     Ok(config::load(&Sources::of_process(Some(file), RESERVED)?)?)
 }

@@ -7,8 +7,11 @@
 //! ```
 //!
 //! The backup lacks the last leaves of the journal. So it lacks some revocations, acts of the root and REDs, and the
-//! numbers that were issued last. `collect` asks everyone who may still know them, and `draft` writes them into an act
-//! of the root. The act begins a new history after the leaves that are left.
+//! last values of the journal's counters, such as marker numbers and epochs. `collect` asks every party and person that
+//! may still know them, and `draft` writes them into an act of the root.
+//!
+//! The act begins a new history after the *kept leaves*. Those are the leaves of the backup, followed by the later
+//! leaves that a surviving node still has. All leaves after the kept ones are *lost*.
 
 mod collect;
 pub(crate) mod development;

@@ -5,7 +5,8 @@
 //!   a development organism:   backup ─▶ asks all parties ─▶ act, signed ─▶ new store of every node
 //! ```
 //!
-//! Every node host does the same on its own, and all stores are equal. So two people compare one digest.
+//! Each node's host runs the restore by itself, and all hosts must get equal stores. The command prints the store's
+//! digest, so that people can compare it between the hosts.
 
 use std::path::Path;
 
@@ -44,6 +45,7 @@ pub fn node(
         return Err(Failure::new(ExitCode::Usage, text).hint("submit it to the running nodes: redlatch root bring ACT"));
     };
     node.check()?;
+    // Refuse a folder that is not a backup.
     signed_head(&TileFolder::new(backup))?;
     check_old_store(&node.data, recovery.kept.size, reporter)?;
     check_inputs(node, backup, &act)?;
@@ -65,15 +67,16 @@ pub fn node(
     Ok(Advised::new(answer(&[restored])?).and(next))
 }
 
-/// Refuses a node that runs. Warns if its store has more than the `kept` leaves of the act.
+/// Refuses a node that is running. Warns if its store has more leaves than `kept`, the number that the act keeps.
 fn check_old_store(data: &Path, kept: u64, reporter: &Reporter) -> Result<(), Failure> {
     let old = match StoppedNode::open(data).map_err(Failure::from) {
         Ok(old) => old,
         Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
-        // The store is lost or damaged, so a restore is the way back.
+        // The store is lost or damaged. That is no obstacle, because the restore replaces the store.
         Err(_) => return Ok(()),
     };
-    // A restored store has no log yet, and its last leaves come from an act.
+    // A store without a log gets no warning. It was restored and has never run, so its last leaves come only from an
+    // act.
     if let (Ok(true), Ok(size)) = (old.has_log(), old.size())
         && size > kept
     {
@@ -138,7 +141,7 @@ fn restore_store(
     Ok(restored?)
 }
 
-/// All stores must be equal.
+/// Builds the command's answer. Fails if no store was restored, or if the restored stores differ.
 fn answer(restored: &[Restored]) -> Result<RestoredStores, Failure> {
     let mut stores = restored.iter().map(|it| it.new_store);
     let Some(first) = stores.next() else {

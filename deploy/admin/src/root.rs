@@ -7,9 +7,11 @@
 //! ```
 //!
 //! The root is a key that is kept offline. Only its acts can replace the sentinel, the actuator or the root itself, or
-//! give new keys to persons who can no longer decide. The draft contains the complete record, so the root's machine
-//! needs no network. An act grants no rights. It raises the organism's epoch and freezes everything until persons reset
-//! it. An act that only adds builds or repositories stops nothing.
+//! give new keys to persons who have lost theirs. The draft contains the complete record, so the root's machine needs
+//! no network. An act grants no rights. It raises the organism's epoch, and stops everything until persons reset the
+//! organism. The exception is an act that only adds builds or repositories: it stops nothing.
+//!
+//! A roster is *proven* if the client has verified every change of the roster since the genesis.
 
 mod additions;
 mod allowances;
@@ -102,6 +104,7 @@ pub async fn draft_allowing(
     let mut act = if allowances.is_empty() {
         changes.act(&in_force, &additions, now)?
     } else if additions.is_empty() {
+        // Unlike `act`, `for_recovery` accepts an act without other changes. Here the allowances are the change.
         changes.for_recovery(&in_force, now)?
     } else {
         return Err(Failure::usage("an act that adds builds or repositories cannot change an allowance"));
@@ -109,7 +112,8 @@ pub async fn draft_allowing(
     allowances.apply(&mut act.kernel)?;
     let passkeys = act.persons_optional.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
     allowances.check_passkeys(passkeys, in_force.constitution.human_approvals_required)?;
-    // Only a sentinel that the act's statement names raises the REDs of its predecessor again.
+    // A new sentinel raises its predecessor's REDs again only if the act has a statement of the replacement. So add
+    // that statement. The two `None`s keep the admissions of sentinel and actuator as they are.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
         act.name_replacement(&in_force.roster, last_head(&client).await?, None, None);
     }
@@ -123,8 +127,9 @@ pub async fn draft_allowing(
     out.create(draft.text().as_bytes(), Access::Public)?;
     let answer = drafted(&draft, &arguments.out, &Successors::default());
     let lists = additions.iter().filter(|it| it.pin == Pin::Builds);
-    let place = |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
-    let advice = lists.map(place).collect();
+    let advice_about =
+        |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
+    let advice = lists.map(advice_about).collect();
     Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
 }
 
@@ -156,7 +161,8 @@ pub async fn draft_replacing(
     let status = client.signed_status().await?;
     let mut act = arguments.changes.for_recovery(&in_force, status.record().state_time)?;
     let head = last_head(&client).await?;
-    // The journal grows, so a repeat takes the head of its first run.
+    // A repeated command must write the same draft, although the journal has grown since. So it reuses the head from
+    // the draft of the first run.
     let first_run = out.file().and_then(|it| Draft::read(it).ok()?.act.replacement());
     let kept = first_run.map_or(head, |it| it.kept);
     successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
@@ -171,7 +177,8 @@ pub async fn draft_replacing(
     Ok(Advised { answer, advice: successors.refused_builds(&draft.act) }.and(SIGN_NEXT))
 }
 
-/// Refuses before the visit to the root what running nodes would refuse after it.
+/// Refuses a roster that running nodes would refuse because of its voters. The early check saves a wasted trip to the
+/// root's machine.
 fn check_voters(before: &RosterV1, after: &RosterV1) -> Result<(), Failure> {
     if before.voters().filter(|it| after.node(it.node_id).is_some()).count() < before.majority() {
         return Err(Failure::new(ExitCode::Refused, "a running journal must keep a majority of its voters")
@@ -187,7 +194,8 @@ fn check_voters(before: &RosterV1, after: &RosterV1) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The root signs every key in the draft, so the roster must be proven, not just reported by one node.
+/// Returns the rules in force, if their roster matches the proven roster. The root signs every key in the draft, so the
+/// report of one node is not enough.
 async fn proven_rules(client: &Client) -> Result<InForce, Failure> {
     let in_force = client.in_force().await?;
     if !has_proven_parties(&in_force.roster, client.rosters().roster()) {
@@ -200,14 +208,15 @@ async fn proven_rules(client: &Client) -> Result<InForce, Failure> {
     Ok(in_force)
 }
 
-/// Whether two rosters differ at most in which nodes vote. A node can rejoin while too few verifiers are left to sign.
+/// Whether the reported roster has the same parties as the proven one. A later roster may differ in which nodes vote,
+/// because a node can rejoin as a learner while too few verifiers are left to sign the proof of that change.
 fn has_proven_parties(reported: &RosterV1, proven: &RosterV1) -> bool {
     if reported.roster_epoch <= proven.roster_epoch {
         return reported == proven;
     }
-    let mut earlier = RosterV1 { roster_epoch: proven.roster_epoch, ..reported.clone() };
-    earlier.nodes.iter_mut().zip(&proven.nodes).for_each(|(node, known)| node.seat = known.seat);
-    earlier == *proven
+    let mut with_proven_votes = RosterV1 { roster_epoch: proven.roster_epoch, ..reported.clone() };
+    with_proven_votes.nodes.iter_mut().zip(&proven.nodes).for_each(|(node, known)| node.seat = known.seat);
+    with_proven_votes == *proven
 }
 
 /// The latest head that a majority of the nodes has signed.
@@ -232,7 +241,7 @@ pub(crate) fn create_once(out: &Destination, bytes: &[u8]) -> Result<(), Failure
     Ok(out.create(bytes, Access::Public)?)
 }
 
-/// Names each node and verifier whose running build the boot policy would refuse.
+/// Warns of each node and verifier whose running build the boot policy would refuse.
 async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
     let upgrade = Box::pin(client.check_upgrade()).await?;
     for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
@@ -245,8 +254,10 @@ async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether an act that adds builds or repositories freezes everything. Sentinel, actuator and gates follow the journal,
-/// and old builds cannot read the records of a higher level. So every process is upgraded before the level is raised.
+/// Returns the advice that says whether this act, which adds builds or repositories, will freeze everything.
+///
+/// A higher feature level avoids the freeze. The advice says to upgrade every process before raising the level, because
+/// sentinel, actuator and gates also read the journal, and old builds cannot read the records of a higher level.
 fn effect_of_additions(act: &RootActV1) -> String {
     if act.only_adds_pins() {
         return "this act will freeze nothing: it only adds builds or repositories".to_owned();
@@ -312,7 +323,7 @@ pub(crate) fn sign_with(
 /// Reads an act that `redlatch root sign` has written.
 ///
 /// # Errors
-/// [`Failure`] if the file is no act, or if its signature is not valid.
+/// [`Failure`] if the file is not an act, or if its signature is not valid.
 pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
     let bytes = file::read_file(path)?;
     let envelope =
@@ -348,7 +359,8 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
         Err(refusal) => return Err(refused(refusal)),
     }
     if act.replacement().is_some() {
-        // Store the new pins now, so that a later RED needs no node. Every later command tries this again.
+        // Store the pins of the new parties at once, so that this client can later raise a RED without asking a node. A
+        // failure is harmless, because every later command tries again.
         let _ = client.refresh_rosters().await;
     }
     let answer = AppliedAct { act: act.number.into(), kernel: act.kernel.digest().to_string() };
@@ -362,7 +374,8 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     }))
 }
 
-/// Whether this refusal can mean that the act is already in force: it was signed for the previous epoch and kernel.
+/// Whether this refusal can mean that the act is already in force. The journal refuses a repeated act because it was
+/// signed for the epoch and kernel from before its own effect.
 fn may_be_repeat(refusal: Refusal) -> bool {
     matches!(refusal, Refusal::WrongState | Refusal::WrongOrganism)
 }
@@ -370,7 +383,7 @@ fn may_be_repeat(refusal: Refusal) -> bool {
 /// Whether the journal contains exactly this act with exactly this signature.
 async fn is_in_journal(client: &Client, act: &RootActV1, envelope: &Envelope) -> Result<bool, Failure> {
     let at = At::IndexKey(IndexKey::RootAct(act.number).to_bytes());
-    match client.ask(async |left| client.nodes.leaf(at, left).await).await {
+    match client.ask(async |time_left| client.nodes.leaf(at, time_left).await).await {
         Ok((_, leaf)) => Ok(matches!(
             Event::from_canonical(&leaf),
             Ok(Event::RootActed(_, _, stored)) if stored == *envelope

@@ -1,4 +1,5 @@
-//! `redlatch server`: a whole organism on one server, from the steps of an ordinary founding and recovery.
+//! `redlatch server`: founds, backs up, restores and removes a whole organism on one server. These commands chain the
+//! steps of an ordinary founding and recovery.
 //!
 //! ```text
 //!   found:    tokens ─▶ enrol ─▶ passkeys ─▶ root key handed out ─▶ `bundle` ─▶ install ─▶ `begun` ─▶ connect ─▶ start
@@ -6,7 +7,8 @@
 //!   restore:  root key ─▶ unpack ─▶ new verifiers, sentinel, actuator ─▶ `act` ─▶ new stores ─▶ persons reset
 //! ```
 //!
-//! Each step can be repeated. The files `bundle`, `begun` and `act` say where an interrupted command continues.
+//! Each step can be repeated. A command writes the files `bundle`, `begun` and `act` at the points shown above. After
+//! an interruption, these files tell the command where to continue.
 
 mod backup;
 mod builds;

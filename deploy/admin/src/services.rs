@@ -58,7 +58,7 @@ pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
     if path.is_file() { Ok(path) } else { Err(missing(format!("no executable {}", path.display()))) }
 }
 
-/// Name, user and group of each account in the text of `/etc/passwd`.
+/// Name, user id and group id of each account in the text of `/etc/passwd`.
 pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, u32, u32)> {
     let lines = passwd.lines().map(|it| it.split(':'));
     lines.filter_map(|mut fields| {
@@ -70,12 +70,12 @@ pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, u32, u32)> {
     })
 }
 
-/// User and group of one account in that text.
+/// The user id and group id of the account `name` in the text of `/etc/passwd`.
 pub(crate) fn ids_of(passwd: &str, name: &str) -> Option<(u32, u32)> {
     accounts(passwd).find_map(|(it, user, group)| (it == name).then_some((user, group)))
 }
 
-/// What a program has printed. If the program has failed, the error has its messages.
+/// The standard output of a finished program. If the program has failed, returns an error with its standard error.
 pub(crate) fn stdout_of(output: &Output) -> io::Result<String> {
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())

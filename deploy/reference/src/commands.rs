@@ -1,10 +1,11 @@
-//! The page of commands and options, from the help that the programs print.
+//! Generates the reference page of commands and options. It runs each built program with `--help`, parses the text
+//! that clap prints, and does the same for every subcommand.
 
 use crate::Result;
 use crate::markdown::{described, link, opening, prose, table};
 use crate::programs::Programs;
 
-/// The seventh program, redlatch-brain, answers for `redlatch brain`.
+/// The programs that get a section. `redlatch-brain` is left out, because its help appears under `redlatch brain`.
 const PROGRAMS: [&str; 6] =
     ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator", "redlatch-runner"];
 const INTRODUCTION: &str = "\
@@ -29,34 +30,45 @@ pub(crate) fn page(programs: &Programs) -> Result<String> {
     Ok(opening("Commands", "the help of the programs", INTRODUCTION) + &sections?)
 }
 
-/// Describes a command and all commands below it. `above` has the options that its parents have described.
-pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Result<String>) -> Result<String> {
+/// Describes a command and all its subcommands. `parent_options` has the options that the sections of its parents have
+/// already described. `help` returns the help text of a command.
+pub(crate) fn section(
+    command: &str,
+    parent_options: &[Entry],
+    help: &dyn Fn(&str) -> Result<String>,
+) -> Result<String> {
     let text = help(command)?;
     let (about, rest) = text.split_once("Usage: ").ok_or_else(|| format!("{command} prints no usage"))?;
     let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
     let usage = Vec::from_iter(usage.lines().map(str::trim)).join("\n");
-    let (level, about) = ("#".repeat(command.split(' ').count().clamp(2, 3)), described(command, about)?);
+    let level = "#".repeat(command.split(' ').count().clamp(2, 3));
+    let about = described(command, about)?;
     let mut page =
         format!("\n{level} {}\n\n{}.\n\n```text\n{usage}\n```\n", title(command), about.trim_end_matches('.'));
-    let (mut known, mut inherited, mut below) = (above.to_vec(), Vec::new(), Vec::new());
+    let mut described_options = parent_options.to_vec();
+    let mut inherited = Vec::new();
+    let mut subcommands = Vec::new();
     for (heading, body) in blocks(rest) {
         let mut rows = Vec::new();
-        if body.trim_start().starts_with(['-', '<', '[']) {
+        let lists_options_or_arguments = body.trim_start().starts_with(['-', '<', '[']);
+        // The help of `redlatch` itself groups its subcommands under several headings.
+        let lists_subcommands = heading == "Commands:" || (command == "redlatch" && !body.trim().is_empty());
+        if lists_options_or_arguments {
             for entry in entries(command, &body)? {
-                if heading == GLOBAL && above.iter().any(|it| it[0] == entry[0]) {
+                if heading == GLOBAL && parent_options.iter().any(|it| it[0] == entry[0]) {
                     continue;
-                } else if above.contains(&entry) {
+                } else if parent_options.contains(&entry) {
                     inherited.push(format!("`{}`", entry[0]));
                 } else {
                     rows.push([format!("`{}`", entry[0]), entry[1].clone()]);
-                    known.push(entry);
+                    described_options.push(entry);
                 }
             }
-        } else if heading == "Commands:" || (command == "redlatch" && !body.trim().is_empty()) {
+        } else if lists_subcommands {
             for [name, about] in entries(command, &body)? {
                 let path = format!("{command} {name}");
                 rows.push([link(&format!("`{name}`"), &title(&path)), about]);
-                below.push(path);
+                subcommands.push(path);
             }
         } else if body.trim().is_empty() {
             page += &format!("\n{}\n", prose(heading));
@@ -68,15 +80,17 @@ pub(crate) fn section(command: &str, above: &[Entry], help: &dyn Fn(&str) -> Res
     if !inherited.is_empty() {
         page += &format!("\nLike its parent command, it takes {}.\n", inherited.join(", "));
     }
-    below.iter().try_fold(page, |page, it| Ok(page + &section(it, &known, help)?))
+    subcommands.iter().try_fold(page, |page, it| Ok(page + &section(it, &described_options, help)?))
 }
 
-/// The heading of a command. Without the first word, `redlatch-node` would have the anchor of `redlatch node`.
+/// The heading of a command. A service's heading begins with "Service", because `redlatch-node` would otherwise have
+/// the same link anchor as `redlatch node`.
 fn title(command: &str) -> String {
     format!("{}`{command}`", if command.starts_with("redlatch-") { "Service " } else { "" })
 }
 
-/// Each line without indentation, with the indented lines that follow it.
+/// Splits a help text into blocks. Each block has a heading, which is a line without indentation, and a body with the
+/// indented lines that follow it.
 fn blocks(text: &str) -> Vec<(&str, String)> {
     let mut blocks: Vec<(&str, String)> = Vec::new();
     for line in text.lines() {
@@ -88,7 +102,7 @@ fn blocks(text: &str) -> Vec<(&str, String)> {
     blocks
 }
 
-/// The commands or options of one block, without those that print help.
+/// Parses the commands or options in the body of one block. Leaves out `--help` and the command `help`.
 fn entries(command: &str, body: &str) -> Result<Vec<Entry>> {
     let mut entries: Vec<(&str, String)> = Vec::new();
     for line in body.lines().filter(|it| !it.trim().is_empty()) {
@@ -105,7 +119,8 @@ fn entries(command: &str, body: &str) -> Result<Vec<Entry>> {
     entries.into_iter().map(entry).collect()
 }
 
-/// Turns clap's lists of values and its notes in brackets into sentences.
+/// Returns the description of the entry `name` as sentences. This includes clap's list of possible values, and its
+/// notes in brackets, such as `[default: 5]`.
 fn sentences(name: &str, text: &str) -> Result<String> {
     let (mut text, mut notes) = (text.trim(), String::new());
     while let Some((before, note)) = text.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {

@@ -1,6 +1,7 @@
-//! The page of configuration keys, from the structs into which serde reads the files.
+//! Generates the reference page of configuration keys, from the source of the structs into which serde reads the files.
 //!
-//! Where later code fills in or demands a key, its doc comment ends with `Default: ….` or `Required.`
+//! A key's default usually follows from its serde attributes. But sometimes the product fills in or demands a key only
+//! after reading the file. The key's doc comment then says so, by ending with `Default: ….` or `Required.`
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -63,6 +64,7 @@ const FILES: [(&str, &str, &str, &str); 16] = [
     ),
     ("Founding plan", "Plan", "deploy/admin", "`redlatch found plan` writes this file, and the root signs it."),
 ];
+/// The serde attributes that this module handles. Any other attribute is an error, because it could change the format.
 const UNDERSTOOD: [&str; 9] = [
     "alias",
     "default",
@@ -75,12 +77,14 @@ const UNDERSTOOD: [&str; 9] = [
     "transparent",
 ];
 
-/// A TOML table that waits for its section.
+/// A TOML table whose section of the page is still to be written.
 struct Table<'a> {
     heading: String,
-    /// Its key with a dot, or empty for the whole file.
+    /// The table's key followed by a dot, such as `tls.`. Empty for the top level of a file.
     prefix: String,
+    /// The source file that defines the table's struct.
     path: &'a str,
+    /// The type as the parent's field writes it, with its generic arguments.
     used_as: Type,
     definition: Definition,
 }
@@ -89,17 +93,18 @@ struct Table<'a> {
 #[derive(Default)]
 struct Kind {
     text: String,
-    /// The value that a derived default gives.
+    /// The value that `#[derive(Default)]` gives this type.
     zero: Value,
-    /// The enum, if the key takes its words.
+    /// The enum whose variants are the key's possible values. An empty definition if the type is not an enum.
     words: Definition,
 }
 
 pub(crate) struct Writer<'a> {
     sources: &'a Sources,
+    /// The heading of the configuration file that is being described.
     file: &'a str,
     waiting: VecDeque<Table<'a>>,
-    /// A table that several keys share has one section.
+    /// The heading of each table found so far, by source file and type. Keys with the same type link to one section.
     headings: BTreeMap<(&'a str, Type), String>,
 }
 
@@ -119,7 +124,8 @@ impl<'a> Writer<'a> {
         Writer { sources, file: "", waiting: VecDeque::new(), headings: BTreeMap::new() }
     }
 
-    /// The keys of one file, and then its tables.
+    /// Describes one configuration file: first its top-level keys, and then each table in a section of its own. `name`
+    /// is the file's struct, and `folder` is where its source is.
     pub(crate) fn file(&mut self, heading: &'a str, name: &str, folder: &str) -> Result<String> {
         self.file = heading;
         let (path, definition) = self.sources.serde_type(name, folder)?;
@@ -132,6 +138,7 @@ impl<'a> Writer<'a> {
         Ok(text)
     }
 
+    /// Returns the Markdown table with one row for each key of a TOML table.
     fn keys(&mut self, Table { prefix, path, used_as, definition, .. }: &Table<'a>) -> Result<String> {
         definition.check_attributes("serde", &UNDERSTOOD)?;
         let evaluator = Evaluator::new(self.sources, path);
@@ -139,14 +146,16 @@ impl<'a> Writer<'a> {
         let mut rows = Vec::new();
         for field in definition.fields.iter().filter(|it| !it.has("serde.skip")) {
             let key = definition.spelling(field)?;
-            let kind = self.kind(field.of.inside(used_as), path, &format!("{prefix}{key}"), false)?;
-            let value = match (field.get("serde.default"), &defaults) {
+            let is_listed = false;
+            let kind = self.kind(field.of.inside(used_as), path, &format!("{prefix}{key}"), is_listed)?;
+            // `None` means that the key is required. `Null` stands for the type's own default.
+            let default_value = match (field.get("serde.default"), &defaults) {
                 (Some(""), _) => Some(Value::Null),
                 (Some(function), _) => Some(evaluator.result_of(function)?),
                 (None, Some(defaults)) => Some(defaults[&field.name].clone()),
                 (None, None) => (field.of.name == "Option").then_some(Value::Null),
             };
-            let computed = value.map_or(Ok("required".to_owned()), |it| kind.show(&it))?;
+            let computed = default_value.map_or(Ok("required".to_owned()), |it| kind.show(&it))?;
             let doc = described(&format!("{path}: {key}"), &field.doc)?.replace("`None`", "Absent");
             let (meaning, default) = match (doc.strip_suffix(" Required."), doc.split_once(" Default: ")) {
                 (Some(meaning), _) => (meaning, "required"),
@@ -154,15 +163,18 @@ impl<'a> Writer<'a> {
                 _ => (doc.as_str(), computed.as_str()),
             };
             let alias = field.get("serde.alias").map(|it| format!(" The older name `{it}` works too."));
+            // For an enum, the second result of `words` has the meanings of its variants.
             let meaning = format!("{meaning}{}{}", kind.words.words()?.1, alias.unwrap_or_default());
             rows.push([format!("`{key}`"), kind.text, default.to_owned(), meaning]);
         }
         Ok(table(["key", "type", "default", "meaning"], &rows))
     }
 
+    /// Describes the type `of`, which the key `key` has in the source file `near`. `is_listed` says that the type is
+    /// the element of a list. A struct becomes a link to a section, and is queued in `waiting` when it first appears.
     fn kind(&mut self, of: &Type, near: &str, key: &str, is_listed: bool) -> Result<Kind> {
         let plain = |text: &str, zero| Kind { text: text.to_owned(), zero, ..Kind::default() };
-        let around =
+        let with_prefix =
             |words: &str, inner: Kind| Kind { text: format!("{words}{}", inner.text), zero: Value::Null, ..inner };
         Ok(match of.parts() {
             ("String", []) => plain("text", Value::Null),
@@ -171,9 +183,9 @@ impl<'a> Writer<'a> {
             ("bool", []) => plain("boolean", false.into()),
             ("u16" | "u32" | "u64" | "usize" | "i64", []) => plain("integer", 0.into()),
             ("f64", []) => plain("number", 0.into()),
-            ("Option", [inner]) => around("", self.kind(inner, near, key, is_listed)?),
-            ("Vec" | "BTreeSet", [inner]) => around("list of ", self.kind(inner, near, key, true)?),
-            ("BTreeMap", [_, inner]) => around("name → ", self.kind(inner, near, &format!("{key}.NAME"), false)?),
+            ("Option", [inner]) => with_prefix("", self.kind(inner, near, key, is_listed)?),
+            ("Vec" | "BTreeSet", [inner]) => with_prefix("list of ", self.kind(inner, near, key, true)?),
+            ("BTreeMap", [_, inner]) => with_prefix("name → ", self.kind(inner, near, &format!("{key}.NAME"), false)?),
             (name, _) => match self.sources.serde_type(name, near)? {
                 (path, it) if it.has("serde.transparent") => self.kind(&it.fields[0].of, path, key, is_listed)?,
                 (_, words) if !words.variants.is_empty() => {
@@ -202,13 +214,15 @@ impl<'a> Writer<'a> {
 }
 
 impl Kind {
-    /// A default as TOML. A table shows its defaults in its own section.
+    /// Formats a default as TOML. The result is empty for a table, which shows its defaults in its own section.
     fn show(&self, value: &Value) -> Result<String> {
         let value = if value.is_null() { &self.zero } else { value };
         if let Some(variant) = self.words.variants.iter().find(|it| *value == it.name) {
             return Ok(format!("`\"{}\"`", self.words.spelling(variant)?));
         }
-        Ok(match (value, value.as_u64().filter(|it| *it > 0).map(|it| (it, it.trailing_zeros()))) {
+        // A number with at least 20 or 30 trailing zero bits is a whole number of MiB or GiB.
+        let number_and_zero_bits = value.as_u64().filter(|it| *it > 0).map(|it| (it, it.trailing_zeros()));
+        Ok(match (value, number_and_zero_bits) {
             (Value::Null | Value::Object(_), _) => String::new(),
             (Value::Array(list), _) => format!("`[{}]`", Vec::from_iter(list.iter().map(Value::to_string)).join(", ")),
             (_, Some((bytes, 30..))) => format!("`{bytes}` ({} GiB)", bytes >> 30),

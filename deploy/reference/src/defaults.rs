@@ -1,7 +1,9 @@
-//! Computes the defaults of a configuration from its source.
+//! Computes the defaults for the page of configuration keys. It is a tiny interpreter for the Rust source of `Default`
+//! implementations and default functions, and its values are JSON.
 //!
-//! `config print` cannot give them: it leaves out optional tables and the entries of lists, and several files have no
-//! such command. This module knows only the few forms that the defaults use. Any other form is an error.
+//! The services' command `config print` cannot supply the defaults: it leaves out optional tables and the entries of
+//! lists, and several files have no such command. This module knows only the few forms of Rust that the defaults use.
+//! Any other form is an error.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,8 @@ use crate::Result;
 use crate::model::{Definition, Type, last_name};
 use crate::sources::Sources;
 
-/// Evaluates expressions of one file. An empty value is `Null`, a duration is milliseconds, and a variant is its name.
+/// Evaluates expressions in the source file `path`. An empty value evaluates to `Null`, a duration to its milliseconds,
+/// and an enum's variant to its name.
 #[derive(Clone)]
 pub(crate) struct Evaluator<'a> {
     sources: &'a Sources,
@@ -27,8 +30,9 @@ impl<'a> Evaluator<'a> {
         Evaluator { sources, path, variables: BTreeMap::new(), closures: BTreeMap::new() }
     }
 
-    /// The value of `name::default()`. A derived default is empty.
+    /// The value of `name::default()`. It is `Null` for `#[derive(Default)]`.
     pub(crate) fn default_of(&self, name: &str) -> Result<Value> {
+        // `body` is the block of a handwritten `default()`, or `None` if the struct derives it.
         let (path, body) = self.sources.find(name, self.path, |item| match item {
             Item::Struct(it) if it.ident == name => {
                 Definition::new(None, &it.attrs).ok()?.has("derive.Default").then_some(None)
@@ -55,6 +59,7 @@ impl<'a> Evaluator<'a> {
         Err(format!("{}: the generator cannot compute a default with {what}", self.path).into())
     }
 
+    /// Evaluates a function's body, which must consist of `let` statements and a final expression.
     fn block(mut self, block: &'a Block) -> Result<Value> {
         for statement in &block.stmts {
             match statement {
@@ -71,6 +76,7 @@ impl<'a> Evaluator<'a> {
         self.unknown("such a statement")
     }
 
+    /// Assigns `value` to the variables of a pattern.
     fn bind(&mut self, pattern: &Pat, value: &Value) -> Result<()> {
         match pattern {
             Pat::Ident(it) => {
@@ -99,6 +105,7 @@ impl<'a> Evaluator<'a> {
                 (Some(left), BinOp::Shl(_), Some(right)) => Ok((left << right).into()),
                 _ => self.unknown("such an operator"),
             },
+            // The only supported tuple is the argument of `SocketAddr::from`.
             Expr::Tuple(it) => match &self.values(&it.elems)?[..] {
                 [Value::String(host), Value::Number(port)] => Ok(format!("{host}:{port}").into()),
                 _ => self.unknown("a tuple that is not an address"),
@@ -107,6 +114,7 @@ impl<'a> Evaluator<'a> {
                 match (it.method.to_string().as_str(), it.args.first(), self.value(&it.receiver)?) {
                     ("into" | "to_owned", None, value) => Ok(value),
                     ("map", Some(Expr::Path(function)), value) if last_name(&function.path) == "to_owned" => Ok(value),
+                    // `word()` gives a variant's text form. For a name of one word, that is the name in lower case.
                     ("word", None, Value::String(name)) if !name[1..].contains(char::is_uppercase) => {
                         Ok(name.to_lowercase().into())
                     }
@@ -127,11 +135,13 @@ impl<'a> Evaluator<'a> {
         }
     }
 
+    /// The value of a name: a variable, an enum's variant, or a constant.
     fn named(&self, name: &str) -> Result<Value> {
         match (name, self.variables.get(name)) {
             (_, Some(value)) => Ok(value.clone()),
             ("None", _) => Ok(Value::Null),
             ("LOCALHOST", _) => Ok("127.0.0.1".into()),
+            // A name in camel case is a variant. Any other name must be a constant.
             _ if name.starts_with(char::is_uppercase) && name.contains(char::is_lowercase) => Ok(name.into()),
             _ => {
                 let (path, constant) = self.sources.find(name, self.path, |item| match item {

@@ -1,5 +1,6 @@
-//! The tables of an intent's states, and of the resource that each action changes. The rows come from the product's
-//! `match` expressions.
+//! Generates two tables for the manual: the states of an intent, and the resource that each action changes. The rows
+//! come from `match` expressions in the product, which this module reads as source text. A *word* is the text under
+//! which the product prints an enum's variant.
 
 use syn::Item;
 
@@ -11,7 +12,8 @@ use crate::{Result, macros};
 const ACTION_CLASSES: &str = "proto/types/src/records/base.rs";
 const OUTCOME_KINDS: &str = "proto/types/src/records/effect.rs";
 
-/// The doc comments of `IntentOutcome` do not fit here: they describe fields, and a variant can have several words.
+/// Describes the state with this word. The doc comments of `IntentOutcome` cannot be used for this: they describe
+/// fields, and one variant can have several words.
 fn meaning(state: &str) -> Result<&'static str> {
     Ok(match state {
         "undecided" => "frozen, but not decided yet",
@@ -45,17 +47,20 @@ fn meaning(state: &str) -> Result<&'static str> {
 /// One row for each word that `IntentOutcome::word` can return.
 pub(crate) fn states(source: &str) -> Result<String> {
     let mut outcome = definition(source, "IntentOutcome")?;
-    // strum spells a variant as serde does.
+    // By default, a variant's word is its name in snake case. The product gets that from strum, which spells as serde
+    // does.
     outcome.set("serde.rename_all", "snake_case");
+    // The variants that have an arm in `word` are the exceptions to that default.
     let exceptions = arms(source, "word", "IntentOutcome::")?;
     let mut words = Vec::new();
     for variant in &outcome.variants {
-        let own = Vec::from_iter(exceptions.iter().filter(|it| it.variant == variant.name));
-        if own.is_empty() {
+        let arms_of_variant = Vec::from_iter(exceptions.iter().filter(|it| it.variant == variant.name));
+        if arms_of_variant.is_empty() {
             words.push(outcome.spelling(variant)?);
         }
-        for arm in own {
+        for arm in arms_of_variant {
             if arm.value.starts_with("outcome.word()") {
+                // This arm returns the word of an `OutcomeKind`, so each of those words is a state.
                 let kinds = definition(&read(OUTCOME_KINDS)?, "OutcomeKind")?;
                 words.extend(kinds.variants.iter().filter_map(|it| it.get("word")).map(str::to_owned));
             } else {
@@ -96,7 +101,7 @@ pub(crate) fn resources(source: &str) -> Result<String> {
     Ok(table(["action", "resource"], &rows))
 }
 
-/// Finds a type, also in the call of a macro.
+/// Finds the type `name` in `source`, even if a macro call defines it.
 fn definition(source: &str, name: &str) -> Result<Definition> {
     let mut found: Vec<Definition> = Vec::new();
     for item in &syn::parse_file(source)?.items {
@@ -126,7 +131,8 @@ impl Arm<'_> {
     }
 }
 
-/// The arms in a method, for the patterns that begin with `prefix`.
+/// Finds the `match` arms in `method` whose patterns begin with `prefix`. An arm with several patterns, as in `A | B =>
+/// value`, gives one `Arm` for each pattern.
 fn arms<'a>(source: &'a str, method: &str, prefix: &str) -> Result<Vec<Arm<'a>>> {
     let signature = format!("fn {method}(&self)");
     let parts = source.split_once(&signature).and_then(|(_, rest)| rest.split_once("\n    }\n"));

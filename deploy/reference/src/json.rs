@@ -1,4 +1,8 @@
-//! The page of JSON answers, from the types that the tool prints. The doc comment of an answer names its commands.
+//! Generates the reference page of JSON answers. An *answer* is a type that a command of `redlatch` prints with `-o
+//! json`.
+//!
+//! The doc comment of each answer begins with the commands that print it, and the page's index is made from those
+//! beginnings. Each answer gets a section, and so does each struct inside an answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +14,7 @@ use crate::markdown::{described, link, opening, table};
 use crate::model::{Definition, Type};
 use crate::sources::Sources;
 
+/// The file in which the macro `answers!` lists all answers.
 const LIST: &str = "node/clients/client/src/answer/mod.rs";
 const INTRODUCTION: &str = "\
 With `-o json`, a command of `redlatch` prints one of these objects on one line. Find the command in the table, and
@@ -18,6 +23,7 @@ not appear in the JSON.
 
 A *decimal* is an integer in a string, such as `\"4\"`: [Output](output.md#numbers-in-json) says why. The answers of
 `redlatch brain` have another form, and are not listed here.";
+/// The serde attributes that this module handles. Any other attribute is an error, because it could change the format.
 const UNDERSTOOD: [&str; 9] =
     ["content", "default", "flatten", "rename", "rename_all", "skip_serializing_if", "tag", "untagged", "with"];
 
@@ -34,10 +40,12 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
     for answer in answers.parse_body_with(Punctuated::<Ident, Token![,]>::parse_terminated)? {
         let name = answer.to_string();
         let doc = meaning(&writer.definition(&name)?)?;
-        index.push([doc.split([':', '.']).next().unwrap_or_default().to_owned(), writer.link(&name)]);
+        let commands = doc.split([':', '.']).next().unwrap_or_default();
+        index.push([commands.to_owned(), writer.link(&name)]);
     }
     index.sort_by_key(|[commands, _]| commands.replace('`', ""));
     let mut sections = BTreeMap::new();
+    // A section can link to further types, so go on until every linked type has its section.
     while let Some(name) = writer.linked.iter().find(|it| !sections.contains_key(*it)).cloned() {
         let section = writer.section(&name).map_err(|error| format!("{name}: {error}"))?;
         sections.insert(name, section);
@@ -65,6 +73,7 @@ impl Writer<'_> {
     fn section(&mut self, name: &str) -> Result<String> {
         let definition = self.definition(name)?;
         let about = meaning(&definition)?;
+        // The doc comment of an answer begins with a command in backticks, so it needs the start of a sentence.
         let lead = if about.starts_with('`') { "The answer of " } else { "" };
         let mut text = format!("\n## {name}\n\n{lead}{about}\n{}", self.members(&definition)?);
         if let Some(tag) = definition.get("serde.tag") {
@@ -80,6 +89,7 @@ impl Writer<'_> {
         Ok(text)
     }
 
+    /// The table with one row for each field of a struct or variant.
     fn members(&mut self, owner: &Definition) -> Result<String> {
         let mut rows = Vec::new();
         for field in &owner.fields {
@@ -103,7 +113,7 @@ impl Writer<'_> {
         Ok(table(["member", "type", "meaning"], &rows))
     }
 
-    /// The type in words. Adds the meanings of an enum's values to `about`.
+    /// Returns the text for the column "type". For an enum, also appends the meanings of its values to `about`.
     fn kind(&mut self, of: &Type, about: &mut String) -> Result<String> {
         Ok(match of.parts() {
             ("String", []) => "text".to_owned(),
@@ -128,6 +138,7 @@ impl Writer<'_> {
         })
     }
 
+    /// Like `kind`, for one variant of the untagged enum `owner`. The variant must have exactly one field.
     fn untagged(&mut self, variant: &Definition, owner: &Type, about: &mut String) -> Result<String> {
         let [field] = &variant.fields[..] else {
             return Err(format!("the generator expects one field in {}", variant.name).into());

@@ -6,8 +6,8 @@
 //!   measurements, planted faults, intents, the release brief ─▶ inserts ─▶ tables in other pages
 //! ```
 //!
-//! It links no crate of the product, so it can describe private types, and it builds quickly. A missing description or
-//! a shape that it does not understand is an error, so a page never leaves something out in silence.
+//! It links no crate of the product, so it can describe private types, and it builds quickly. A missing description is
+//! an error, and so is source code that the program does not understand. So a page never silently leaves something out.
 
 mod commands;
 mod configuration;
@@ -48,8 +48,11 @@ fn main() -> ExitCode {
     })
 }
 
+/// Generates all pages and inserts. `folder` has the built programs. With `only_checks`, nothing is written, and an
+/// outdated page is a failure. A page that fails is reported, and the other pages are still generated.
 fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
-    let (sources, programs) = (Sources::read()?, Programs(folder.into()));
+    let sources = Sources::read()?;
+    let programs = Programs(folder.into());
     let pages = [
         ("commands", commands::page(&programs)),
         ("configuration", configuration::page(&sources)),
@@ -70,7 +73,8 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
     }
     match records::pages(&sources) {
         Ok(generated) => {
-            // The folder is missing before the first run.
+            // Report each page in the folder that is not generated. Before the first run the folder is missing, which
+            // is no error.
             for entry in fs::read_dir(records::PAGES).into_iter().flatten() {
                 let file = entry?.path();
                 let path = file.display().to_string();

@@ -1,4 +1,4 @@
-//! Writes Markdown that reads the same on a forge and in mdBook.
+//! Helpers with which all generated pages write their Markdown. The result looks the same on a forge and in mdBook.
 
 use crate::Result;
 
@@ -36,10 +36,12 @@ pub(crate) fn described(name: &str, text: &str) -> Result<String> {
     }
 }
 
-/// Turns a doc comment or a help text into one line of Markdown. Diagrams and examples in code blocks stay in the code.
+/// Turns a doc comment or a help text into one line of Markdown. Drops fenced code blocks, such as diagrams and
+/// examples.
 pub(crate) fn prose(text: &str) -> String {
     let line = Vec::from_iter(text.split("```").step_by(2).flat_map(str::split_whitespace)).join(" ");
     let line = without_rustdoc_links(&line);
+    // Parts with an even index are outside backticks. Only those are escaped.
     let parts = line.split('`').enumerate().map(|(index, part)| match index % 2 {
         0 => Vec::from_iter(part.split(' ').map(plain_word)).join(" "),
         _ => part.to_owned(),
@@ -47,7 +49,8 @@ pub(crate) fn prose(text: &str) -> String {
     Vec::from_iter(parts).join("`")
 }
 
-/// Escapes a word outside code. The path of a page becomes a link. An option becomes code, which keeps its dashes.
+/// Escapes a word outside code. The path of a page becomes a link. An option becomes code, so that its two hyphens are
+/// not rendered as a dash.
 fn plain_word(word: &str) -> String {
     let bare = word.trim_matches(['(', ')', '.', ',', ';', ':']);
     if let Some(target) = bare.strip_prefix("docs/")
@@ -58,7 +61,7 @@ fn plain_word(word: &str) -> String {
     if bare.starts_with("--") {
         return word.replace(bare, &format!("`{bare}`"));
     }
-    // A star beside letters is emphasis, and any other is a wildcard.
+    // Stars around a word of letters mean emphasis, and stay. Any other star is a wildcard, and is escaped.
     let letters = bare.trim_matches('*');
     if !letters.is_empty() && letters.chars().all(char::is_alphabetic) {
         return word.to_owned();
@@ -66,7 +69,7 @@ fn plain_word(word: &str) -> String {
     word.replace('\\', "\\\\").replace('<', "&lt;").replace('*', "\\*").replace('[', "\\[")
 }
 
-/// Keeps only the name of a linked item, without its modules.
+/// Replaces each rustdoc link by the name of the linked item as code, without the item's modules.
 fn without_rustdoc_links(text: &str) -> String {
     let parts = text.split_once("[`").and_then(|(before, rest)| Some((before, rest.split_once("`]")?)));
     let Some((before, (mut name, rest))) = parts else {
@@ -75,6 +78,7 @@ fn without_rustdoc_links(text: &str) -> String {
     while let Some((_, inner)) = name.split_once("::").filter(|_| name.starts_with(char::is_lowercase)) {
         name = inner;
     }
+    // Drop the link's target in parentheses, if it has one.
     let rest = rest.strip_prefix('(').and_then(|it| it.split_once(')')).map_or(rest, |(_, after)| after);
     format!("{before}`{name}`{}", without_rustdoc_links(rest))
 }

@@ -1,5 +1,8 @@
 //! Says how many servers a plan needs, which losses it survives, and what it gives up.
 //!
+//! The *plan* is the file `founding.toml`, which the root signs to found an organism. People read these texts before
+//! the signature. A *seat* is a node, a verifier, the sentinel or the actuator, and a *domain* is a failure domain.
+//!
 //! Seats with the same address share a server. Two addresses may also lead to one server, so the number of servers is a
 //! lower bound.
 
@@ -9,7 +12,7 @@ use super::check::{can_decide, tolerances};
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
 
-/// The numbers of nodes and of verifiers in each failure domain that has any.
+/// Maps each failure domain to its number of nodes and its number of verifiers. Domains with neither are left out.
 fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
     let mut domains: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for node in plan.of_role(PartyRole::Node) {
@@ -23,18 +26,19 @@ fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
     domains
 }
 
-/// The seats of one server, and what its loss or an intruder costs.
+/// Three labelled sentences about the server at `address`: which seats it runs, what still works if it is lost, and
+/// what an intruder there can do.
 fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, String); 3] {
     let count = |role| seats.iter().filter(|it| it.role == role).count();
     let votes = count(PartyRole::Verifier);
     let has_sentinel = count(PartyRole::Sentinel) > 0;
     let has_actuator = count(PartyRole::Actuator) > 0;
-    let others = Vec::from_iter(plan.parties.iter().filter(|it| it.address != address));
+    let parties_elsewhere = Vec::from_iter(plan.parties.iter().filter(|it| it.address != address));
     let loss = if has_sentinel {
         "nothing lands, and no RED can be raised"
     } else if has_actuator || votes > 1 {
         "nothing lands, and a RED still latches"
-    } else if can_decide(plan.of_role(PartyRole::Node).count(), &others) {
+    } else if can_decide(plan.of_role(PartyRole::Node).count(), &parties_elsewhere) {
         "decisions and stops go on"
     } else {
         "verifiers decide nothing, and persons can still approve and stop"
@@ -53,7 +57,7 @@ fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, St
     ]
 }
 
-/// The layout of a plan without problems, as labelled sentences.
+/// Describes the layout, as pairs of label and sentence. The plan must already have passed `check::problems`.
 pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
     if plan.is_one_server() {
         let costs = "one server: its loss needs a restore, and an intruder there can forge any decision";
@@ -61,26 +65,32 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
     }
     let domains = domains(plan);
     let all_nodes = plan.of_role(PartyRole::Node).count();
-    let names = |test: &dyn Fn((usize, usize)) -> bool| {
+    // Lists the domains whose numbers of nodes and verifiers pass `test`.
+    let domains_where = |test: &dyn Fn((usize, usize)) -> bool| {
         Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
     };
     let servers = plan.servers();
     let stop_path = plan.of_role(PartyRole::Sentinel).chain(plan.of_role(PartyRole::Actuator));
-    let alone = stop_path.filter(|it| servers[it.address.as_str()].len() == 1);
-    let alone = Vec::from_iter(alone.map(|it| format!("the {}", it.role)));
-    let rest = if alone.is_empty() {
+    let on_own_server = stop_path.filter(|it| servers[it.address.as_str()].len() == 1);
+    let on_own_server = Vec::from_iter(on_own_server.map(|it| format!("the {}", it.role)));
+    let other_servers = if on_own_server.is_empty() {
         "for the runners".to_owned()
     } else {
-        format!("each for {} and a runner", alone.join(", "))
+        format!("each for {} and a runner", on_own_server.join(", "))
     };
-    let number = format!(
-        "at least {}: {} for nodes and verifiers, and one {rest}",
-        domains.len() + alone.len() + 1,
+    let server_count = format!(
+        "at least {}: {} for nodes and verifiers, and one {other_servers}",
+        domains.len() + on_own_server.len() + 1,
         domains.len()
     );
-    let shared = servers.iter().filter(|(_, seats)| seats.len() > 1);
+    let shared_servers = servers.iter().filter(|(_, seats)| seats.len() > 1);
+    // Each row: the label, the sentence, and the domains for which the sentence is true.
     let sentences = [
-        ("survives", "the journal goes on without any one of the domains", names(&|(nodes, _)| 2 * nodes < all_nodes)),
+        (
+            "survives",
+            "the journal goes on without any one of the domains",
+            domains_where(&|(nodes, _)| 2 * nodes < all_nodes),
+        ),
         (
             "survives",
             "decisions go on without any one of the domains",
@@ -89,18 +99,18 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
         (
             "gives up",
             "a node and a verifier can fail or be taken over together in",
-            names(&|(nodes, verifiers)| nodes > 0 && verifiers > 0),
+            domains_where(&|(nodes, verifiers)| nodes > 0 && verifiers > 0),
         ),
     ];
-    let true_ones = sentences.into_iter().filter(|(_, _, names)| !names.is_empty());
-    [("servers", number)]
+    let true_sentences = sentences.into_iter().filter(|(_, _, names)| !names.is_empty());
+    [("servers", server_count)]
         .into_iter()
-        .chain(shared.flat_map(|(address, seats)| costs(plan, address, seats)))
-        .chain(true_ones.map(|(label, text, names)| (label, format!("{text} {names}"))))
+        .chain(shared_servers.flat_map(|(address, seats)| costs(plan, address, seats)))
+        .chain(true_sentences.map(|(label, text, names)| (label, format!("{text} {names}"))))
         .collect()
 }
 
-/// What the plan gives up, compared with seven servers.
+/// Warns of each way in which the plan is less safe than the standard layout of seven servers.
 pub(super) fn warnings(plan: &Plan) -> Vec<String> {
     if plan.is_one_server() {
         return Vec::new();

@@ -1,7 +1,8 @@
-//! The media with the private keys of the root and of the certificate authority.
+//! The storage media, such as USB sticks, that hold the private keys of the root and of the certificate authority.
+//! `redlatch found sign` opens them. Each `--root` names the folder of one medium.
 //!
-//! Each medium has the same files: `root.key`, `ca.key` and `ca.pem`. A file that one medium lacks is copied from the
-//! other one. An existing file is never changed.
+//! Each medium has the same files: `root.key`, `ca.key` and `ca.pem`. A file that one medium lacks is copied from
+//! another medium. An existing file is never changed.
 
 use std::path::{Path, PathBuf};
 
@@ -62,8 +63,8 @@ impl Media {
         Ok(media)
     }
 
-    /// The root's key. If no medium has one, it is generated. Afterwards every medium has the key, or the reference to
-    /// it in the token.
+    /// Returns the root's key, and generates it if no medium has one. Afterwards every medium has `root.key`. If the
+    /// key is in a hardware token, that file holds only a reference to the key.
     ///
     /// # Errors
     /// [`Failure`] if a medium cannot be written, or reads back other bytes.
@@ -75,12 +76,13 @@ impl Media {
         Ok(key)
     }
 
-    /// The certificate authority, as PEM. If no medium has one, it is made. Afterwards every medium has it.
+    /// Returns the key and certificate of the certificate authority, as PEM, and generates them if no medium has them.
+    /// Afterwards every medium has both files.
     pub(super) fn authority(&self) -> Result<AuthorityFiles, Failure> {
         if self.read(AUTHORITY_KEY)?.is_none() {
-            let made = AuthorityFiles::draw(AUTHORITY_NAME)?;
-            let key = made.key.as_bytes();
-            let certificate = made.certificate.as_bytes();
+            let generated = AuthorityFiles::draw(AUTHORITY_NAME)?;
+            let key = generated.key.as_bytes();
+            let certificate = generated.certificate.as_bytes();
             file::create_file(&self.first(AUTHORITY_KEY)?, key, Access::Private)?;
             file::create_file(&self.first(AUTHORITY)?, certificate, Access::Public)?;
         }
@@ -114,14 +116,14 @@ impl Media {
         self.read(name)?.ok_or_else(missing)
     }
 
-    /// The content of a file. `None` if no medium has it.
+    /// The content of a file, or `None` if no medium has it. Fails if two copies differ.
     fn read(&self, name: &str) -> Result<Option<Zeroizing<Vec<u8>>>, Failure> {
-        let mut known: Option<(PathBuf, Zeroizing<Vec<u8>>)> = None;
+        let mut first_copy: Option<(PathBuf, Zeroizing<Vec<u8>>)> = None;
         for folder in &self.0 {
             let path = folder.join(name);
             let Some(bytes) = read(&path)? else { continue };
-            match &known {
-                None => known = Some((path, bytes)),
+            match &first_copy {
+                None => first_copy = Some((path, bytes)),
                 Some((_, first_bytes)) if *first_bytes == bytes => {}
                 Some((first_path, _)) => {
                     let text = format!("{} and {} differ", first_path.display(), path.display());
@@ -130,7 +132,7 @@ impl Media {
                 }
             }
         }
-        Ok(known.map(|(_, bytes)| bytes))
+        Ok(first_copy.map(|(_, bytes)| bytes))
     }
 }
 
@@ -141,7 +143,7 @@ fn access(name: &str) -> Access {
     }
 }
 
-/// Reads one copy. A private key that other users can read is refused.
+/// Reads one copy of a file, or returns `None` if it is missing. Refuses a private key that other users can read.
 fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, FileError> {
     let is_public = path.file_name().is_some_and(|name| name == AUTHORITY);
     let read = if is_public { file::read_file(path).map(Zeroizing::new) } else { file::read_private(path) };

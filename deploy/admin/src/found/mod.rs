@@ -6,7 +6,11 @@
 //!   bundle ─▶ install, on each host ─▶ processes wait ─▶ found start: every party agrees ─▶ the journal begins
 //! ```
 //!
-//! Every private key is drawn on the host that uses it. Only public files travel.
+//! A *party* is a process or person that takes part. `enrol` generates the party's keys, and writes their public halves
+//! to `NAME.enrol`. The *plan*, `founding.toml`, lists all parties and the first rules. The root signs the plan, which
+//! gives the *bundle*: the public file from which every host is installed.
+//!
+//! Every private key is generated on the host that uses it. Only public files travel.
 
 pub(crate) mod act_file;
 pub(crate) mod admission;

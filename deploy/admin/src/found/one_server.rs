@@ -1,4 +1,7 @@
-//! The plan and the bundle of an organism of the class "one server".
+//! Makes the plan and signs the bundle of an organism of the class "one server", for `redlatch server found`.
+//!
+//! The *plan* lists the parties and the first rules. On separate servers, people write it with `found plan` and sign it
+//! with `found sign`. Here one command does both, and the key of the certificate authority stays on the server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,7 +19,8 @@ use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{BootChoice, EvidenceRule, Plan};
 use super::{certificates, gather, genesis};
 
-/// The authority's key is on the same disk as the certified keys, so a renewal would protect nothing.
+/// Certificates last ten years. The authority's key is on the same disk as the certified keys, so a renewal would
+/// protect nothing.
 const CERTIFICATE_DAYS: u32 = 3_650;
 
 /// What the first constitution says about the repository.
@@ -26,7 +30,8 @@ pub(crate) struct RepositoryRules {
     pub(crate) forge: ForgeRulesV1,
 }
 
-/// The organism gets the repository's name. Its console is at `origin`, on the host `site`.
+/// Returns the plan of an organism that is named after the repository. `site` is the host name of its console, and
+/// `origin` is the console's web origin.
 pub(crate) fn plan(
     repository: &str,
     site: &str,
@@ -36,11 +41,12 @@ pub(crate) fn plan(
     boot_policy: BootChoice,
 ) -> Plan {
     let mut plan = gather::draft(repository, vec![repository.to_owned()], parties, keys);
-    // The administrator is trusted, so sentinel and actuator get no list. An upgrade then needs no act of the root.
+    // Only nodes and verifiers get a list of approved builds, and only if the boot policy refuses other builds. The
+    // server's administrator is trusted, so sentinel and actuator get no list, and an upgrade needs no act of the root.
     plan.builds.retain(|role, _| boot_policy == BootChoice::Refuse && matches!(role.as_str(), "node" | "verifier"));
     let runners = plan.of_role(PartyRole::Runner).map(|it| it.name.clone()).collect();
     Plan {
-        // A later person may have the other kind of passkey.
+        // Accept both kinds of passkey, because a person who joins later may have another kind than the first persons.
         passkey_classes: vec!["hardware".to_owned(), "platform".to_owned()],
         certificate_days: CERTIFICATE_DAYS,
         relying_parties: BTreeMap::from([(site.to_owned(), vec![origin.to_owned()])]),
@@ -50,7 +56,7 @@ pub(crate) fn plan(
     }
 }
 
-/// Signs the organism, and writes its new certificate authority to the folder `authority`.
+/// Signs the genesis, and returns the bundle. Also generates the certificate authority, in the folder `authority`.
 pub(crate) fn sign(
     plan: &Plan,
     rules: RepositoryRules,
@@ -58,23 +64,23 @@ pub(crate) fn sign(
     root: &SigningKey,
     authority: &Path,
 ) -> Result<Bundle, Failure> {
-    let mut made = genesis::of(plan, root.public_key(), world::now_unix_ms(), client::random())?;
-    made.constitution.checks.push(rules.check);
-    made.constitution.protections.push(rules.protection);
-    made.constitution.forges.push(rules.forge);
+    let mut unsigned = genesis::of(plan, root.public_key(), world::now_unix_ms(), client::random())?;
+    unsigned.constitution.checks.push(rules.check);
+    unsigned.constitution.protections.push(rules.protection);
+    unsigned.constitution.forges.push(rules.forge);
     let mut allowances = vec![Allowance::ServedPasskeys];
     allowances.extend(allows_autonomy.then_some(Allowance::AgentsAlone));
     // This also computes the constitution's digest again.
-    let made = on_one_server(made, &allowances);
+    let unsigned = on_one_server(unsigned, &allowances);
     let files = AuthorityFiles::draw("redlatch authority")?;
     file::create_private_folder(authority)?;
     file::replace_file(&authority.join("ca.key"), files.key.as_bytes(), Access::Private)?;
     file::replace_file(&authority.join("ca.pem"), files.certificate.as_bytes(), Access::Public)?;
-    let issued = certificates::issue(&Authority::open(authority)?, &made, plan)?;
-    Bundle::seal(root, genesis::sign(&made, root)?, plan, files.certificate.into_bytes(), issued)
+    let issued = certificates::issue(&Authority::open(authority)?, &unsigned, plan)?;
+    Bundle::seal(root, genesis::sign(&unsigned, root)?, plan, files.certificate.into_bytes(), issued)
 }
 
-/// A certificate for a replaced party that lasts as long as those of the founding, as PEM.
+/// Issues a certificate, as PEM, for a party that replaces a lost one. It lasts as many days as those of the founding.
 pub(crate) fn certify(authority: &Path, organism: OrganismId, party: &Enrolment) -> Result<String, Failure> {
     let key = certificates::public_key(party)?;
     Authority::open(authority)?.issue_for(organism, party.role.tls_role(), &party.name, &key, CERTIFICATE_DAYS)

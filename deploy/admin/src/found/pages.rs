@@ -1,5 +1,7 @@
-//! The settings of `console watch`. They have a file of their own, because earlier builds refuse a new key in
-//! `client.toml`, and a new member of [`ClientConfig`] would break programs.
+//! The settings of `redlatch console watch`, which serves a page that several people share.
+//!
+//! The settings have a file of their own, `pages.toml`. Earlier builds refuse an unknown key in `client.toml`, and a
+//! new member of [`ClientConfig`] would break the programs that construct this type.
 
 use redlatch_base::config::{self, Sources};
 use redlatch_client::{ClientConfig, Failure};
@@ -7,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) const PAGES_FILE: &str = "pages.toml";
 
-/// What the shared page must have.
+/// The protection that the shared page of `console watch` must have.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 #[non_exhaustive]

@@ -1,4 +1,6 @@
-//! The founding plan: `founding.toml`. People read and edit it, and the root signs an organism with exactly these terms.
+//! The founding plan, `founding.toml`: the first rules of a new organism, and its first *parties* (its processes and
+//! people). `redlatch found plan` writes the file, and people read and edit it. The root then signs an organism with
+//! exactly these terms.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +20,8 @@ use super::enrolment::{Enrolment, PartyRole, from_toml};
 /// The version of the file that this build writes and reads.
 pub(crate) const VERSION: u32 = 1;
 
-/// Comments for people, each above the line that begins with the text beside it.
+/// The comments in a printed plan. Each pair has the beginning of a line, and the comment that goes above the first
+/// such line.
 const COMMENTS: [(&str, &str); 13] = [
     (
         "version = ",
@@ -67,16 +70,16 @@ pub(crate) struct Plan {
     pub(crate) passkey_classes: Vec<String>,
     /// Days for which certificates are valid.
     pub(crate) certificate_days: u32,
-    /// What a party does if its build is not listed. An earlier plan lacks this key, which means `alarm`.
+    /// What a party does if its build is not listed. A plan without this key means `alarm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) boot_policy: Option<BootChoice>,
     /// Sites for which persons make their passkeys, by domain, each with its exact origins.
     pub(crate) relying_parties: BTreeMap<String, Vec<String>>,
-    /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without any allows every build.
+    /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without a list may run every build.
     pub(crate) builds: BTreeMap<String, Vec<String>>,
     /// The sentinel's first rules.
     pub sentinel: SentinelRules,
-    /// The first evidence rule. An earlier plan lacks this key, and keeps its bytes.
+    /// The first evidence rule. If there is none, the key is left out, so a plan of an earlier release keeps its bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) evidence_rule: Option<EvidenceRule>,
     /// The parties, in the order of their roles and names.
@@ -91,7 +94,7 @@ impl Plan {
         self.parties.iter().filter(move |it| it.role == role)
     }
 
-    /// The seats at each address.
+    /// Groups the seats (nodes, verifiers, sentinel and actuator) by the address of their server.
     pub(crate) fn servers(&self) -> BTreeMap<&str, Vec<&Enrolment>> {
         let mut servers: BTreeMap<&str, Vec<&Enrolment>> = BTreeMap::new();
         for seat in self.parties.iter().filter(|it| it.role.has_seat()) {
@@ -126,11 +129,11 @@ pub enum BootChoice {
     Refuse,
 }
 
-/// The evidence rule of a founding. It has the default numbers.
+/// The evidence rule of a founding. The plan names only the runners, and the rule's thresholds are the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EvidenceRule {
-    /// The runners that measure.
+    /// The runners that measure the agents.
     pub(crate) runners: Vec<String>,
 }
 
@@ -143,7 +146,8 @@ pub(crate) struct SentinelRules {
     /// What no intent may change.
     #[serde(default)]
     pub(crate) forbidden: Vec<String>,
-    /// Whether the sentinel has the demotion signal. An earlier plan lacks this key, and keeps its bytes and its pin.
+    /// Whether the sentinel stops and demotes an agent with too many errors. If not, the key is left out, so a plan of
+    /// an earlier release keeps its bytes and the pin of its sentinel's rules.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) demotes: bool,
 }
@@ -170,7 +174,7 @@ impl Passkey {
         }
     }
 
-    /// The record of the key. `None` if the text is not the base64 of one.
+    /// Decodes `record`. `None` if it is not the base64 of a valid key record.
     pub(crate) fn key(&self) -> Option<HumanKeyV1> {
         let bytes = BASE64_STANDARD.decode(&self.record).ok()?;
         HumanKeyV1::from_canonical(&bytes).ok()

@@ -1,4 +1,9 @@
-//! Turns the option `--worker` or `--reviewer` into a section of `runner.toml`. The runner checks its settings.
+//! Turns the option `--worker` or `--reviewer` into a section of `runner.toml`. The runner itself checks the settings
+//! in that section.
+//!
+//! The option names a *provider*: the coding agent or model that does the work. A *sample* is a built-in section for a
+//! well-known provider, from `deploy/providers`. A *gateway* is a server that the user's environment names in place of
+//! the provider's own API.
 
 use std::path::Path;
 
@@ -12,9 +17,9 @@ use tonic::transport::Uri;
 
 /// The role of a worker, and the name of its section.
 pub(crate) const WORKER: &str = "worker";
-/// The same for a reviewer.
+/// The role of a reviewer, and the name of its section.
 pub(crate) const REVIEWER: &str = "reviewer";
-/// What the options accept.
+/// The hint that says what `--worker` and `--reviewer` accept.
 pub(crate) const CHOICES: &str = "name claude, codex, gemini, a file NAME.toml, or a command";
 
 /// The samples, by the name of their program.
@@ -24,7 +29,7 @@ const SAMPLES: [(&str, &str); 3] = [
     ("gemini", include_str!("../../../providers/gemini.toml")),
 ];
 
-/// Each kind of API, with the variables in which its clients expect a gateway and the key.
+/// Each row: a kind of API, the environment variable with its gateway's URL, and the variable with its key.
 const APIS: [(&str, &str, &str); 3] = [
     ("anthropic", "ANTHROPIC_BASE_URL", "ANTHROPIC_API_KEY"),
     ("openai", "OPENAI_BASE_URL", "OPENAI_API_KEY"),
@@ -32,10 +37,10 @@ const APIS: [(&str, &str, &str); 3] = [
 ];
 /// The variable with a bearer token for Anthropic's API. It takes the place of the key.
 const TOKEN_VARIABLE: &str = "ANTHROPIC_AUTH_TOKEN";
-/// The limit in tokens of a new reviewer, and of a new worker without prices. The samples have the same.
+/// The default `tokens_max` of a new reviewer, and of a new worker without prices. The samples have the same value.
 const TOKENS_MAX: i64 = 20_000_000;
 
-/// Reads a variable of the user.
+/// Looks up one of the user's environment variables.
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The program or model behind a worker or reviewer.
@@ -47,13 +52,15 @@ pub(crate) struct Provider {
 }
 
 impl Provider {
-    /// Reads the name of a sample, the path of a file like the samples, or a command. A sample gets the user's gateway.
+    /// Returns the provider for `choice`, which is the name of a sample, the path of a file like the samples, or a
+    /// command. A sample uses the gateway that the user's environment names.
     ///
     /// # Errors
     /// [`Failure`] if the choice is empty, if its file has no section for this role, or if the gateway or the name of a
     /// price is invalid.
     pub(crate) fn read(role: &'static str, choice: &str, variables: Variables<'_>) -> Result<Provider, Failure> {
         let invalid = |what: &str| Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES);
+        // A command can also end with `.toml`, so a choice with a space is a file only if that file exists.
         let is_file = choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
         let sample = SAMPLES.iter().find(|(name, _)| *name == choice);
         let mut file: Table = match sample {
@@ -79,7 +86,8 @@ impl Provider {
         if let Some(flaw) = prices.into_iter().flat_map(Table::keys).find_map(|it| price_name_flaw(it)) {
             return Err(Failure::new(ExitCode::Usage, format!("--{role} {choice:?}: {flaw}")));
         }
-        // No budget covers a reviewer's sealed verdicts.
+        // Where no budget in money limits the spending, a limit in tokens must. A budget needs prices. A reviewer also
+        // judges landings outside missions (its sealed verdicts), which no budget covers.
         let lacks_budget = prices.is_none() || role == REVIEWER;
         if lacks_budget && (section.contains_key("api") || section.contains_key("model")) {
             section.entry("tokens_max").or_insert(TOKENS_MAX.into());
@@ -87,14 +95,15 @@ impl Provider {
         Ok(Provider { role, section })
     }
 
-    /// The file of the provider's key. `None` unless it has exactly one.
+    /// The file with the provider's API key. `None` unless the section names exactly one key file.
     pub(super) fn only_key_file(&self) -> Option<&Path> {
         let of_model = self.section.get("model").and_then(|it| it.get("key_file")?.as_str()).map(Path::new);
         let mut files = self.key_files().map(|(_, file)| file).chain(of_model);
         files.next().filter(|_| files.next().is_none())
     }
 
-    /// Variable and file of each key, also the proxy's. A relative path counts from the folder of `runner.toml`.
+    /// The environment variable and the file of each API key: the keys that the program gets, and the key in the
+    /// section `api`, which the runner's proxy holds. A relative path starts at the folder of `runner.toml`.
     pub(crate) fn key_files(&self) -> impl Iterator<Item = (&str, &Path)> {
         let files = self.section.get("key_files").and_then(Value::as_table);
         let of_program = files.into_iter().flatten().map(|(variable, file)| (variable.as_str(), file));
@@ -114,7 +123,8 @@ fn is_anthropic(api: &Table) -> bool {
     api.get("kind").and_then(Value::as_str) == Some("anthropic")
 }
 
-/// The variables with the gateway and with the key for a section `api`.
+/// The names of two environment variables for a section `api`: the one with the gateway's URL, and the one with the
+/// key. `None` for an unknown kind of API.
 fn variable_names(api: &Table) -> Option<(&'static str, &'static str)> {
     let kind = api.get("kind")?.as_str()?;
     let (_, gateway, key) = APIS.into_iter().find(|(it, ..)| *it == kind)?;
@@ -122,7 +132,10 @@ fn variable_names(api: &Table) -> Option<(&'static str, &'static str)> {
     Some((gateway, if has_token { TOKEN_VARIABLE } else { key }))
 }
 
-/// A gateway's key gets a file of its own. So a repeat with other variables sends no stored key to another host.
+/// Updates the section `api` with the gateway and the kind of login that the user's environment names.
+///
+/// The name of the key file includes the gateway's host. So if the command is repeated with another gateway, the stored
+/// key of the first gateway is not sent there.
 fn set_gateway(api: &mut Table, sample: &str, variables: Variables<'_>) -> Result<(), Failure> {
     let value = |name: &str| variables(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
     let mut file = sample.to_owned();

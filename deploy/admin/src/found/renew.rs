@@ -120,34 +120,35 @@ fn write_certificates(
 /// Replaces the certificate of this host with a newer one. A repeat writes nothing.
 ///
 /// # Errors
-/// [`Failure`] if the host's processes would refuse it, or if it expires no later.
+/// [`Failure`] if the host's processes would refuse it, or if it expires no later than the certificate in use.
 pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
     let path = &arguments.certificate;
     let folder = &arguments.folder;
     let new = read_certificate(path)?;
     let bytes = file::read_file(path)?;
     let holder = new.identity.short();
-    let mut users = Vec::new();
+    // Find the configurations whose certificate has the same identity: in `folder`, or else in the folders below it.
+    let mut configurations = Vec::new();
     for (_, found) in configuration::find(folder) {
         let configuration = found?;
         if read_certificate(&configuration.tls.certificate)?.identity == new.identity {
-            users.push(configuration);
+            configurations.push(configuration);
         }
     }
-    if users.is_empty() {
+    if configurations.is_empty() {
         let below = configuration::find_below(folder).into_iter().filter_map(|(_, found)| found.ok());
-        users.extend(
+        configurations.extend(
             below.filter(|it| read_certificate(&it.tls.certificate).is_ok_and(|old| old.identity == new.identity)),
         );
     }
-    if users.is_empty() {
+    if configurations.is_empty() {
         let text = format!("no configuration in {} is that of {holder}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("install the certificate on the host of its holder, or name another --folder"));
     }
     // Several configurations may name the same file.
     let mut files = BTreeSet::new();
-    for Configuration { tls, .. } in &users {
+    for Configuration { tls, .. } in &configurations {
         let now_ms = world::now_unix_ms();
         let is_repeat = file::read_file(&tls.certificate)? == bytes && now_ms < new.validity().expires_at_ms;
         if !is_repeat {
@@ -162,11 +163,12 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
         holder,
         files: files.iter().map(|it| it.display().to_string()).collect(),
         expires_at_ms: new.validity().expires_at_ms.into(),
-        reload: users.iter().filter_map(reload).collect(),
+        reload: configurations.iter().filter_map(reload_command).collect(),
     })
 }
 
-fn reload(configuration: &Configuration) -> Option<String> {
+/// The command that makes the running process read its certificate again. `None` if its kind has no such command.
+fn reload_command(configuration: &Configuration) -> Option<String> {
     Some(with_unit_of(configuration.path.parent()?, configuration.kind.reload?))
 }
 
@@ -176,7 +178,7 @@ fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<
         let text = format!("{} {why}", path.display());
         Err(Failure::new(ExitCode::Refused, text).hint(hint))
     };
-    // This checks key, organism, issuer and the own pin.
+    // Loading the credentials checks the certificate's key, organism and issuer, and this party's own pin.
     Credentials::load(&Tls { certificate: path.to_owned(), ..tls.clone() })?;
     let validity = new.validity();
     if now_ms < validity.starts_at_ms || now_ms >= validity.expires_at_ms {

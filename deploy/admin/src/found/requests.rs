@@ -1,4 +1,5 @@
-//! Certificates from the company's own authority.
+//! Gets the parties' certificates from a company's own certificate authority. redlatch writes a *request* for each
+//! party: its public key (`.pub`), and the extensions that its certificate needs (`.ext`).
 //!
 //! ```text
 //!   found sign --requests DIR ─▶ genesis.cbor, README.txt, and for each party NODE-n1.pub and NODE-n1.ext
@@ -31,19 +32,19 @@ pub(crate) const NEXT: &str = "next: have the authority issue the certificates, 
 /// Characters in a line of a PEM file.
 const PEM_LINE_LEN: usize = 64;
 
-/// Writes the requests of all parties to a folder without requests. The genesis is the last file, so an interrupted
-/// command can be repeated.
+/// Writes the requests of all parties, and then the signed genesis `sealed`. The genesis marks the folder as complete,
+/// so an interrupted command can be repeated.
 ///
 /// # Errors
-/// [`Failure`] if the folder has requests, or if a file cannot be written.
+/// [`Failure`] if the folder already has a genesis, or if a file cannot be written.
 pub(crate) fn write(folder: &Path, sealed: &Envelope, plan: &Plan) -> Result<(), Failure> {
-    let marker = folder.join(GENESIS);
-    if marker.exists() {
-        return Err(FileError::Exists { path: marker }.into());
+    let genesis_file = folder.join(GENESIS);
+    if genesis_file.exists() {
+        return Err(FileError::Exists { path: genesis_file }.into());
     }
     let organism = sealed.scope.organism_id;
     write_parties(folder, organism, &plan.parties, plan.certificate_days)?;
-    Ok(file::create_file(&marker, &sealed.to_canonical(), Access::Public)?)
+    Ok(file::create_file(&genesis_file, &sealed.to_canonical(), Access::Public)?)
 }
 
 /// Writes the requests of these parties, and says in README.txt how an authority issues the certificates.

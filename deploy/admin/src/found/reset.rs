@@ -1,6 +1,7 @@
 //! `redlatch key reset`: gives a verifier or the sentinel new signing keys and an empty store, after it has lost data.
 //!
-//! The command deletes nothing. It moves the store last, so a repeat after a crash generates the keys again.
+//! The command deletes nothing: it renames the old keys and the old store to `NAME.old`. The store is renamed last, and
+//! that marks the reset as complete. So after a crash before that step, a repeat generates the keys again.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +14,7 @@ use redlatch_service::store::DataFolder;
 
 use crate::doctor::configuration::{self, Configuration};
 
-/// Ending of what the command moves aside.
+/// The suffix of a key file or store that was moved aside.
 const OLD: &str = ".old";
 
 /// Options of `redlatch key reset`.
@@ -41,6 +42,7 @@ pub fn reset(request: &ResetParty) -> Result<ResetKeys, Failure> {
     let is_repeat = !data.exists() && file::beside(&data, OLD).exists();
     if !is_repeat {
         files.iter().try_for_each(|(_, path)| check_plain(path))?;
+        // This fails if the party is running.
         let _lock = DataFolder::open(&data)?;
         for (_, path) in &files {
             move_aside(path)?;
@@ -56,6 +58,7 @@ pub fn reset(request: &ResetParty) -> Result<ResetKeys, Failure> {
     Ok(answer)
 }
 
+/// Finds the only configuration of this role, in `folder` or directly below it.
 fn find(ResetParty { role, folder }: &ResetParty) -> Result<Configuration, Failure> {
     let wanted = format!("{role}.toml");
     let mut found = configuration::find_below(folder).into_iter().filter(|(name, _)| *name == wanted);
@@ -66,7 +69,8 @@ fn find(ResetParty { role, folder }: &ResetParty) -> Result<Configuration, Failu
     }
 }
 
-/// A protected key must not become a plain file unnoticed.
+/// Refuses a key that is sealed or in a hardware token. The new key would be a plain file, so the reset would silently
+/// remove that protection.
 fn check_plain(path: &Path) -> Result<(), Failure> {
     if sealed::path_of(path).exists() {
         return Err(Failure::usage(format!("{} is sealed", path.display()))
@@ -79,6 +83,7 @@ fn check_plain(path: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Renames `path`, if it exists, by appending `.old` until the name is unused.
 fn move_aside(path: &Path) -> Result<(), FileError> {
     if !path.exists() {
         return Ok(());

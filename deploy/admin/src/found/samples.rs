@@ -21,27 +21,30 @@ pub(crate) const CREATED_AT: u64 = 1_798_070_400_000;
 
 const SITE: &str = "ops.example";
 
-/// The private signing key of a party in [`plan()`], by its place in the list of parties.
+/// The private signing key of a party in [`plan()`]. `party` is its position in the list of parties, from 1. `purpose`
+/// is the index of the key among its role's `key_names`.
 pub(crate) fn signing_key(party: u8, purpose: u8) -> SigningKey {
     SigningKey::from_seed([100 + 3 * party + purpose; 32])
 }
 
+/// An enrolment whose signing keys are derived from `number`. Only a seat of the roster gets an address, a failure
+/// domain and a build.
 pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
     let keys = role.key_names().iter().zip(0..);
     let keys = keys.map(|(purpose, at)| {
         let key = signing_key(number, at).public_key();
         ((*purpose).to_owned(), key.to_string())
     });
-    let of_seat = |text: String| if role.has_seat() { text } else { String::new() };
+    let only_for_seat = |text: String| if role.has_seat() { text } else { String::new() };
     let tls = KeyPair::generate().expect("a key");
     Enrolment {
         version: enrolment::VERSION,
         role,
         name: name.to_owned(),
-        address: of_seat(format!("{name}.example")),
-        domain: of_seat(format!("site-{name}")),
+        address: only_for_seat(format!("{name}.example")),
+        domain: only_for_seat(format!("site-{name}")),
         port_offset: 0,
-        build: of_seat("0a".repeat(32)),
+        build: only_for_seat("0a".repeat(32)),
         keys: keys.collect(),
         tls_key: BASE64_STANDARD.encode(tls.subject_public_key_info()),
     }

@@ -1,10 +1,13 @@
-//! Seals the keys of a node, verifier, sentinel or actuator to the TPM of its host, and undoes that.
+//! `redlatch key seal` and `key unseal`, for the keys of a node, verifier, sentinel or actuator.
+//!
+//! To *seal* a key is to encrypt it with the host's TPM. The key then *opens* only while the TPM's measurements of the
+//! boot stay the same. A drop-in for the party's systemd unit passes each sealed key to the service as a *credential*.
 //!
 //! ```text
 //!   seal and open each key ─▶ KEY.sealed ─▶ the unit's drop-in ─▶ reload systemd ─▶ delete KEY
 //! ```
 //!
-//! The service can start after each step, and a repeated command continues.
+//! The service can start after each of these steps, and repeating an interrupted command completes the work.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -65,11 +68,13 @@ impl Place {
         })?;
         let signing = role.key_names().iter().map(|it| (format!("{it}.key"), keys.join(format!("{it}.key"))));
         let share = (role == PartyRole::Verifier).then(|| ("share".to_owned(), keys.join("share.passphrase")));
-        // systemd reads this name after beside-a-node.conf, which resets the credentials.
+        // systemd reads drop-ins in the order of their names. `sealed.conf` must come after `beside-a-node.conf`, which
+        // resets the unit's credentials.
         let drop_in = self.units.join(with_unit_of(&self.folder, &format!("redlatch-{role}.service.d/sealed.conf")));
         Ok(Secrets { files: signing.chain(share).collect(), drop_in })
     }
 
+    /// Makes systemd read its units again, if systemd runs and `units` is its real folder.
     fn reload(&self) -> Result<(), Failure> {
         if self.units == Path::new(UNITS) && Path::new("/run/systemd/system").exists() {
             run(Command::new("systemctl").arg("daemon-reload"), b"")
@@ -79,7 +84,7 @@ impl Place {
     }
 }
 
-/// Seals the keys to the present measurements, also if they are sealed already. Returns the sealed files.
+/// Seals the keys to the TPM's current measurements, even if they are already sealed. Returns the sealed files.
 ///
 /// # Errors
 /// [`Failure`] without a change, if the TPM cannot seal and open every key.
@@ -110,7 +115,8 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
 /// Stores the keys as plain files again, and returns their paths. Needs no TPM for a plain file that exists.
 ///
 /// # Errors
-/// [`Failure`] if a key does not open, or its two forms differ. All sealed files then stay.
+/// [`Failure`] if a key does not open, or if its sealed and its plain file hold different secrets. All sealed files
+/// then stay.
 pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = place.secrets()?;
     files.iter().filter(|(_, plain)| sealed::opens(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;

@@ -4,6 +4,7 @@
 //!   founding.toml ─▶ check ─▶ every term on the screen ─▶ `sign` ─▶ keys on two media ─▶ genesis ─▶ certificates ─▶ bundle
 //! ```
 //!
+//! The *terms* are the content of the plan in plain words, and the *media* are the drives that store the root's key.
 //! Nothing is written before the person has confirmed the terms. An interrupted command can be repeated: it uses the
 //! keys that are on the media.
 
@@ -61,7 +62,9 @@ pub struct Sign {
 
 /// What the root's machine writes.
 enum Target<'a> {
+    /// The bundle, to this file.
     Bundle(&'a Path),
+    /// Requests for a company's own certificate authority, to this folder. A second run then writes the bundle.
     Requests(&'a Path),
 }
 
@@ -87,7 +90,7 @@ pub fn sign(
     sign_with_token(arguments, None, confirm)
 }
 
-/// Like [`sign`]. With a token, the root's key is generated there.
+/// Like [`sign`]. If `token` names a hardware token, the root's key is generated in that token.
 ///
 /// # Errors
 /// As [`sign`], or if the token fails.
@@ -108,14 +111,15 @@ pub fn sign_with_token(
         check_new(path)?;
     }
     let media = Media::open(&arguments.media, arguments.one_copy)?;
-    let requested = match &arguments.certificates {
+    // With `--certificates`, an earlier run with `--requests` has already signed the genesis.
+    let earlier_genesis = match &arguments.certificates {
         Some(folder) => Some(requests::read_genesis(folder, &plan)?),
         None => None,
     };
-    let created_at = requested.as_ref().map_or(now, |it| it.record().created_at);
+    let created_at = earlier_genesis.as_ref().map_or(now, |it| it.record().created_at);
     check_confirmed(confirm(&terms::of(&plan, created_at)?)?, "signed")?;
     let root = media.root_key(token)?;
-    let genesis = match requested {
+    let genesis = match earlier_genesis {
         Some(genesis) => genesis,
         None => signed_genesis(&plan, &root, now)?,
     };
@@ -171,7 +175,8 @@ fn checked_plan(path: &Path) -> Result<Plan, Failure> {
     Err(Failure::new(ExitCode::Usage, text).hint("correct the plan, or create it again with redlatch found plan"))
 }
 
-/// Refuses a clock that is more than a day behind the plan. All hosts take the creation time from this machine.
+/// Refuses a clock that is more than a day behind the plan file's modification time, or before `CLOCK_MIN_MS`. The
+/// clock matters because all hosts take the organism's creation time from this machine.
 fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
     let modified = std::fs::metadata(plan).and_then(|it| it.modified()).ok();
     let modified = modified.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
@@ -188,16 +193,18 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 
 /// Makes and signs the genesis. The organism's id is fixed from here on.
 fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
-    let mut made = genesis::of(plan, root.public_key(), now, client::random())?;
+    let mut unsigned = genesis::of(plan, root.public_key(), now, client::random())?;
     if plan.is_one_server() {
-        let served = Some(Allowance::ServedPasskeys).filter(|it| made.kernel.allows(*it));
-        made = on_one_server(made, served.as_slice());
+        // `on_one_server` replaces all allowances, so pass on the one for served passkeys if the kernel has it.
+        let served = Some(Allowance::ServedPasskeys).filter(|it| unsigned.kernel.allows(*it));
+        unsigned = on_one_server(unsigned, served.as_slice());
     }
-    let signed = genesis::sign(&made, root)?.open();
+    let signed = genesis::sign(&unsigned, root)?.open();
     signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 
-/// The certificate of the authority, and the parties' certificates from it.
+/// Returns the authority's certificate and the parties' certificates. These are read from the files of a company's own
+/// authority if the options name one. Otherwise the authority on the media issues them.
 fn certify(
     arguments: &Sign,
     media: &Media,

@@ -5,8 +5,11 @@
 //!   found agree, persons ──┴▶ signed words on the nodes ─▶ found start: all there? ─▶ the journal begins
 //! ```
 //!
-//! The nodes decide whether the journal may begin. These commands show what they lack, and bring each word to the nodes
-//! that do not have it yet. A repeat of both is safe.
+//! A *word* is a party's signed agreement that the journal begins with this bundle. The *seats* (nodes, verifiers,
+//! sentinel and actuator) send their words automatically, and each person sends one with `found agree`.
+//!
+//! The nodes decide whether the journal may begin. These commands show which words are missing, and forward each word
+//! to the nodes that do not have it yet. Both commands are safe to repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -52,7 +55,7 @@ pub struct Agree {
 /// What the nodes answer, by node.
 type Answers = BTreeMap<String, Result<WordsResponse, Status>>;
 
-/// Reads a bundle, which must be of the client's organism.
+/// Reads a bundle, which must belong to the client's organism.
 fn open(path: &Path, client: &Client) -> Result<Bundle, Failure> {
     let bundle = Bundle::read(path)?;
     if *client.genesis == bundle.genesis {
@@ -96,11 +99,13 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
     ));
     let speaker =
         Speaker { scope: bundle.genesis.scope(), party: person.name.clone(), key, bundle_digest: bundle.digest() };
-    let word = speaker.word(false);
+    // Only a seat can declare that its store is empty.
+    let is_empty = false;
+    let word = speaker.word(is_empty);
     let nodes = client.founding_nodes()?;
-    let said = join_all(nodes.iter().map(|node| node.say(&word))).await;
+    let replies = join_all(nodes.iter().map(|node| node.say(&word))).await;
     let mut first_error = None;
-    for (node, result) in nodes.iter().zip(&said) {
+    for (node, result) in nodes.iter().zip(&replies) {
         if let Err(status) = result {
             let text = format!("{} did not receive it: {}", node.name, status_text(status));
             reporter.notice(&text);
@@ -108,13 +113,13 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
         }
     }
     if let Some(text) = first_error
-        && said.iter().all(Result::is_err)
+        && replies.iter().all(Result::is_err)
     {
         return Err(Failure::new(ExitCode::Unavailable, text)
             .hint("run the same command again when the nodes run: a repeat is safe"));
     }
-    let begun = said.iter().flatten().any(|begun| *begun);
-    let missing = if begun { Vec::new() } else { missing(&bundle, &ask(&nodes).await).into_keys().collect() };
+    let begun = replies.iter().flatten().any(|begun| *begun);
+    let missing = if begun { Vec::new() } else { missing_words(&bundle, &ask(&nodes).await).into_keys().collect() };
     Ok(answer(&bundle, person.name, begun, missing))
 }
 
@@ -143,7 +148,7 @@ async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic, report
         if answers.values().flatten().any(|it| it.begun) {
             return Ok(());
         }
-        bring_words(nodes, &answers).await;
+        forward_words(nodes, &answers).await;
         let mut reasons = lacking(bundle, &answers);
         if reasons.is_empty() {
             match begin_on_any(nodes, digest).await {
@@ -173,8 +178,9 @@ async fn ask(nodes: &[FoundingNode]) -> Answers {
     names.zip(answers).collect()
 }
 
-/// Brings each word to all nodes. A node that was restarted has forgotten the words of persons, who say them only once.
-async fn bring_words(nodes: &[FoundingNode], answers: &Answers) {
+/// Forwards each word to the nodes that lack it. A restarted node has forgotten the words of persons, and persons send
+/// their word only once.
+async fn forward_words(nodes: &[FoundingNode], answers: &Answers) {
     let words: BTreeSet<&Vec<u8>> = answers.values().flatten().flat_map(|it| &it.words).collect();
     for node in nodes {
         let Some(Ok(answer)) = answers.get(&node.name) else {
@@ -187,13 +193,14 @@ async fn bring_words(nodes: &[FoundingNode], answers: &Answers) {
         };
         let envelopes = words.iter().map(|word| Envelope::from_canonical(word));
         for word in envelopes.flatten().filter(is_missing) {
-            // The next round shows what the node lacks.
+            // A failure can be ignored: the next round shows that the node still lacks the word.
             let _ = node.say(&word).await;
         }
     }
 }
 
-/// Begins on the first node that does. The others get the journal from it.
+/// Asks one node after another to begin the journal, until one succeeds. The other nodes get the journal from that
+/// node. The error is the last node's reason.
 async fn begin_on_any(nodes: &[FoundingNode], digest: Digest) -> Result<(), String> {
     let mut reason = String::from("no node is configured");
     for node in nodes {
@@ -205,8 +212,9 @@ async fn begin_on_any(nodes: &[FoundingNode], digest: Digest) -> Result<(), Stri
     Err(reason)
 }
 
-/// Parties whose words no node has, each with the reason. None if no node answers.
-fn missing(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String> {
+/// The parties whose word is on none of the answering nodes, each with the reason that the first node gives. The map is
+/// empty if no node answers.
+fn missing_words(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String> {
     let answers = || answers.values().flatten();
     let parties = parties(&bundle.genesis).into_iter();
     let missing = parties.filter_map(|party| {
@@ -233,7 +241,7 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
             Ok(_) => {}
         }
     }
-    let missing = missing(bundle, answers).into_iter();
+    let missing = missing_words(bundle, answers).into_iter();
     lines.extend(missing.map(|(party, reason)| {
         let todo = advice(bundle, &party, &reason);
         format!("{party} {reason}: {todo}")
@@ -241,7 +249,7 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
     lines
 }
 
-/// What to do so that a party agrees. `reason` is the text of an [`Objection`].
+/// What people must do so that the nodes get and accept this party's word. `reason` is the text of an [`Objection`].
 fn advice(bundle: &Bundle, party: &str, reason: &str) -> String {
     let seat = bundle.plan.parties.iter().find(|it| it.party() == party);
     let address = seat.map_or("", |it| it.address.as_str());

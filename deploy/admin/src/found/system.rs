@@ -1,6 +1,10 @@
-//! The folders and accounts that the shipped units use on a host.
+//! The folders and Unix accounts that redlatch's systemd units use on a host. `enrol` and `install` prepare them.
 //!
-//! A service could put a link into a folder that it owns. So root writes there only through a process of that account.
+//! In this file, *root* is the Unix superuser, not the organism's root key. An *instance* is a party that shares its
+//! server, and so has a folder, an account and a unit of its own.
+//!
+//! A service could put a symbolic link into a folder that it owns, and so redirect a write by root. So root writes into
+//! such a folder only through a process that runs as the service's account.
 
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -16,12 +20,12 @@ use super::enrolment::PartyRole;
 use crate::instance::Instance;
 use crate::services::{accounts, ids_of, stdout_of};
 
-/// The folder of a verifier beside a node, below [`System::settings`].
+/// The folder of a verifier that shares its host with a node, below [`System::settings`].
 pub(super) const BESIDE: &str = "verifier";
 /// The group `nogroup`, which has no rights.
 const NO_GROUP: u32 = 65_534;
 const DROP_IN: &str = "etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf";
-/// Replaces the private file `$1` by the input, atomically and durably.
+/// A shell script that replaces the private file `$1` with its standard input, atomically and durably.
 const STORE: &str =
     r#"umask 077; mkdir -p "${1%/*}"; cat >"$1.part"; sync "$1.part"; mv -f "$1.part" "$1"; sync "${1%/*}""#;
 
@@ -42,7 +46,8 @@ impl System {
         self.root.join("etc/redlatch")
     }
 
-    /// The folder for a new party. A verifier leaves the default folder to a node.
+    /// The folder in which a new party is enrolled. That is `folder`, unless a verifier asks for the default folder and
+    /// a node already uses it. The verifier then gets the subfolder `BESIDE`.
     pub(super) fn folder_for(&self, role: PartyRole, folder: &Path) -> PathBuf {
         let has_node = || file::read_file(&folder.join("keys/party")).is_ok_and(|it| it.starts_with(b"node/"));
         let is_beside = role == PartyRole::Verifier && folder == self.settings() && has_node();
@@ -66,7 +71,7 @@ impl System {
         Some((state.clone(), data.map(|it| state.join(it)).unwrap_or(state)))
     }
 
-    /// The instance that has this folder.
+    /// The instance whose folder this is. `None` for any other folder.
     pub(super) fn instance(&self, folder: &Path) -> Option<Instance> {
         Instance::of(folder).filter(|_| folder.starts_with(self.settings()))
     }
@@ -90,7 +95,8 @@ impl System {
     pub(super) fn write_units(&self, folder: &Path) -> Result<Vec<PathBuf>, Failure> {
         let mut written = Vec::new();
         if let Some(instance) = self.instance(folder).filter(|_| self.is_privileged) {
-            // systemd searches the usual folders for a program without a path.
+            // `programs` becomes the folder of the executables. It is empty if the program is not beside this one, and
+            // systemd then searches the usual folders.
             let mut programs = sibling_program(&format!("redlatch-{}", instance.role));
             programs.pop();
             for (name, text) in instance.units(&programs) {
@@ -102,7 +108,8 @@ impl System {
         Ok(written)
     }
 
-    /// The account that a package has created, if this process may act for it.
+    /// Looks up an account that a package has created. `None` if it does not exist, or if this process is not
+    /// privileged.
     pub(crate) fn account(&self, name: &str, home: &Path) -> Option<Account> {
         let (uid, gid) = ids_of(&self.passwd(), name).filter(|_| self.is_privileged)?;
         Some(Account { uid, gid, home: home.to_owned() })
@@ -112,15 +119,17 @@ impl System {
         std::fs::read_to_string(self.root.join("etc/passwd")).unwrap_or_default()
     }
 
-    /// The owner of a file, if that is another account, and this process may act for it.
+    /// The account that owns `path`. `None` if the path is missing, if it belongs to this process's own account, or if
+    /// this process is not privileged.
     pub(crate) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
         let found = path.metadata().ok().filter(|it| self.is_privileged && it.uid() != own_uid())?;
-        // The owner need not be a member of the file's group.
+        // Use the owner's primary group, because the owner need not be a member of the file's group.
         let gid = accounts(&self.passwd()).find_map(|(_, uid, gid)| (uid == found.uid()).then_some(gid));
         Some(Account { uid: found.uid(), gid: gid.unwrap_or(NO_GROUP), home: home.to_owned() })
     }
 
-    /// Tells the verifier's unit about its folders beside a node. Returns the drop-in if it is new.
+    /// Writes the systemd drop-in that gives a verifier its own folders on a host with a node. Returns the path of the
+    /// drop-in if it is new.
     pub(super) fn write_drop_in(&self) -> Result<Option<PathBuf>, Failure> {
         let path = self.root.join(DROP_IN);
         let is_new = !path.exists();
@@ -140,7 +149,7 @@ impl System {
     }
 }
 
-/// Writes a public file of root. Returns whether that is a change.
+/// Writes a file that belongs to root and that all users can read. Returns whether the file has changed.
 fn write_if_changed(path: &Path, text: &str) -> Result<bool, Failure> {
     if file::read_if_exists(path)?.is_some_and(|it| it == text.as_bytes()) {
         return Ok(false);
@@ -159,7 +168,7 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// The account of this process, if it has the service's home folder, as in a container.
+    /// The account of this process, if its `HOME` is the service's folder `home`. That is the case in a container.
     pub(super) fn own(home: PathBuf) -> Option<Account> {
         let gid = rustix::process::getegid().as_raw();
         (home == Path::new(&environment::variable("HOME")?)).then(|| Account { uid: own_uid(), gid, home })
@@ -169,7 +178,7 @@ impl Account {
         path.metadata().is_ok_and(|it| it.uid() == self.uid)
     }
 
-    /// Refuses a folder of another service.
+    /// Refuses a folder that belongs neither to this account nor to the account of this process.
     pub(super) fn check_free(&self, folder: &Path) -> Result<(), Failure> {
         if folder.metadata().is_ok_and(|it| it.uid() != self.uid && it.uid() != own_uid()) {
             let text = format!("{} belongs to the account of another service", folder.display());
@@ -179,7 +188,7 @@ impl Account {
         Ok(())
     }
 
-    /// Makes this account the only user of a file or tree of root.
+    /// Hands a file or folder tree from root to this account, and removes the access of all other users.
     pub(crate) fn take(&self, path: &Path) -> Result<(), Failure> {
         if self.owns(path) || self.uid == own_uid() {
             return Ok(());
@@ -189,18 +198,21 @@ impl Account {
         run(Command::new("chown").args(["-hR", &format!("{}:{}", self.uid, self.gid)]).arg(path), b"")
     }
 
-    /// Gives this account a missing or empty folder, unless another account controls its path. Returns whether it did.
+    /// Gives `folder` to this account if the folder is missing or empty, and returns whether it did so. Every existing
+    /// part of the path must be a real folder of root or of this process's account, so that no other account controls
+    /// the path.
     pub(super) fn take_empty(&self, folder: &Path) -> Result<bool, Failure> {
         let mut existing = folder.ancestors().filter_map(|it| it.symlink_metadata().ok());
-        let is_free = existing.all(|it| it.is_dir() && (it.uid() == 0 || it.uid() == own_uid()));
-        if !is_free || self.owns(folder) || folder.read_dir().is_ok_and(|mut it| it.next().is_some()) {
+        let is_path_trusted = existing.all(|it| it.is_dir() && (it.uid() == 0 || it.uid() == own_uid()));
+        if !is_path_trusted || self.owns(folder) || folder.read_dir().is_ok_and(|mut it| it.next().is_some()) {
             return Ok(false);
         }
         let owner = [format!("-o{}", self.uid), format!("-g{}", self.gid)];
         run(Command::new("install").args(["-d", "-m700"]).args(owner).arg(folder), b"").map(|()| true)
     }
 
-    /// A command of this account. It inherits only the variables with which it finds programs and servers.
+    /// A command that runs as this account. It inherits only the environment variables that it needs to find programs
+    /// and servers.
     pub(crate) fn command(&self, program: impl AsRef<Path>) -> Command {
         const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
         let inherited = environment::all().filter(|(name, _)| INHERITED.iter().any(|it| name.eq_ignore_ascii_case(it)));
@@ -229,7 +241,8 @@ impl Account {
     }
 }
 
-/// A program beside this one, or else in the PATH.
+/// The path of the program `name` in the folder of the running executable. If it is not there, returns the bare name,
+/// for a search in `PATH`.
 pub(super) fn sibling_program(name: &str) -> PathBuf {
     let beside = std::env::current_exe().ok().map(|it| it.with_file_name(name));
     beside.filter(|it| it.is_file()).unwrap_or_else(|| name.into())
@@ -239,6 +252,7 @@ fn own_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
+/// Runs a command to its end, with `input` as its standard input. Discards the standard output.
 pub(crate) fn run(command: &mut Command, input: &[u8]) -> Result<(), Failure> {
     let started = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let done = started.and_then(|mut child| {

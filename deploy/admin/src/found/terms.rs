@@ -1,4 +1,5 @@
-//! The terms of a founding plan in plain words, as the person at the root's machine reads them.
+//! Puts a founding plan into plain words: its *terms*. `redlatch found sign` shows them to the person who holds the
+//! root key, who must confirm them before anything is signed.
 
 use redlatch_client::Failure;
 use redlatch_terminal::output;
@@ -9,7 +10,7 @@ use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
 use super::{genesis, layout};
 
-/// Every term of the plan. All values are escaped.
+/// Returns the text with every term of the plan. All values are escaped for the terminal.
 ///
 /// # Errors
 /// [`Failure`] if the record of a passkey cannot be read.
@@ -60,7 +61,7 @@ fn decisions(plan: &Plan) -> String {
     )
 }
 
-/// What an agent must show before it acts alone.
+/// Describes what an agent must prove before it acts alone.
 pub(super) fn evidence_rule(plan: &Plan) -> String {
     let Some(rule) = &plan.evidence_rule else {
         return "NONE, so any file will justify a promotion; found plan --evidence-rule adds the rule".to_owned();

@@ -1,4 +1,7 @@
-//! The next change that an invited person needs. Pure.
+//! Works out which change of the organism the served console must propose next for an invited person. Does no I/O.
+//!
+//! A person who uses the served console needs two things in the journal: a passkey, with which the person approves, and
+//! a *client*. That is a subject whose key the console holds, and with which the console signs the person's commands.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +16,10 @@ use redlatch_types::{Digest, Name, PublicKey, SubjectId};
 use super::store::Invitation;
 use crate::admit::repositories;
 
-/// A new person needs one change. An enrolled person needs the passkey, and then a client with `console_key`, unless
-/// they have that client. Returns `None` if all is in force.
+/// Returns the next change to propose, or `None` if everything that the person needs is in force.
+///
+/// A new person needs one change, which admits the person together with the passkey. A person who is already enrolled
+/// needs up to two: first the new passkey, and then a client with `console_key`.
 pub(super) fn of_person(
     invitation: &Invitation,
     passkey: &HumanKeyV1,
@@ -41,13 +46,13 @@ pub(super) fn of_person(
         subject_id,
     };
     let find = |id: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *id);
-    let is_own = |it: &ClientIdentityV1| {
+    let is_active_client_of_person = |it: &ClientIdentityV1| {
         it.actor_kind == ActorKind::Human && it.person() == name && it.revoked_at_optional.is_none()
     };
     let Some(person) = find(name) else {
         return Ok(Some(admit(client(name.clone(), scopes(invitation, rules)?), vec![passkey.clone()])));
     };
-    if !is_own(person) {
+    if !is_active_client_of_person(person) {
         return Err(refused(format!("the organism has or had another party named {name}")).hint("choose a new name"));
     }
     if !invitation.repositories.is_empty() && scopes(invitation, rules)? != person.scopes {
@@ -57,10 +62,10 @@ pub(super) fn of_person(
     if rules.human_keys.iter().all(|it| it.id() != passkey.id()) {
         return Ok(Some(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone())))));
     }
-    if rules.subjects.iter().any(|it| is_own(it) && it.public_key == console_key) {
+    if rules.subjects.iter().any(|it| is_active_client_of_person(it) && it.public_key == console_key) {
         return Ok(None);
     }
-    // A name is never used twice.
+    // The new client needs a name that no subject has ever had, because a name is never used twice.
     let names = std::iter::once(format!("{name}-phone")).chain((2..).map(|it: u32| format!("{name}-phone-{it}")));
     let unused = names.map_while(|it| it.parse::<SubjectId>().ok()).find(|it| find(it).is_none());
     let unused = unused.ok_or_else(|| refused(format!("the name {name}-phone is too long")))?;
@@ -72,7 +77,8 @@ fn admit(subject: ClientIdentityV1, human_keys: Vec<HumanKeyV1>) -> ActionPayloa
     ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted))))
 }
 
-/// The organism, and the named repositories and realms, or else all of them.
+/// The scopes of the invited person: `organism`, and the repositories and realms that the inviter has named. If the
+/// inviter has named none, the person gets all of them.
 fn scopes(invitation: &Invitation, rules: &InForce) -> Result<Vec<Name>, Failure> {
     let named = named_realms(invitation, rules)?;
     let mut scopes = if named.is_empty() { repositories(rules) } else { named };

@@ -1,6 +1,10 @@
-//! `redlatch join`: does the work of `enrol` and `install`, and the served console carries the two public files.
+//! `redlatch join`: adds the host of an agent or runner to an organism, with the link of an invitation.
 //!
-//! The host signs its own certificate, and its admission in the journal makes it count. So the root stays offline.
+//! The command does the work of `enrol` and `install`. It sends the host's enrolment to the served console, waits until
+//! persons have approved, and installs the admission file that the console returns.
+//!
+//! The host signs its own certificate, which other parties accept because the journal has admitted the host. So the
+//! root key stays offline.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -58,7 +62,8 @@ struct LinkState {
     stage: Stage,
 }
 
-/// Enrols this host, waits for the persons, and writes its configuration. A repeat continues.
+/// Enrols this host, waits for the persons, and writes its configuration. Repeating an interrupted call continues the
+/// work.
 ///
 /// # Errors
 /// [`Failure`] if the link does not work, if persons decline, or if the time is over.
@@ -79,7 +84,8 @@ pub async fn join(request: &Join, reporter: &Reporter) -> Result<Installed, Fail
     };
     let party = enrol_locally(role.party_role(), &name, &folder, Ipv4Addr::LOCALHOST.into())?;
     link.ask("host", json!(party)).await?;
-    // The code comes from this host's own keys, so the console cannot show persons other keys under it.
+    // Persons compare this code with the one on their console. The host computes the code from its own keys, so the
+    // console cannot substitute other keys unnoticed.
     reporter.notice(format!("code of {}: {}", party.party(), party.fingerprint()));
     let admission = link.await_admission(time_limit(request.wait), reporter).await?;
 
@@ -93,13 +99,15 @@ pub async fn join(request: &Join, reporter: &Reporter) -> Result<Installed, Fail
         token_file: request.token_file.clone(),
         ..Install::default()
     };
-    // The console's certificate has proven the file's sender, so people compare no second fingerprint.
+    // Confirm the file's fingerprint without asking: the console's TLS certificate has already proven who sent the
+    // file.
     let installed = install(&installation, &Reporter::default(), |_| Ok(true))?;
     let genesis = setup::read_genesis(&Path::new(&installed.party.answer.folder).join("genesis.cbor"))?;
     reporter.notice(format!("the organism has the id {}", genesis.record().organism_id()));
     Ok(installed)
 }
 
+/// The parts of an invitation's link, `ORIGIN/join#SECRET`.
 struct Link<'a> {
     origin: &'a str,
     secret: &'a str,
@@ -114,6 +122,7 @@ impl Link<'_> {
         })
     }
 
+    /// Posts the secret and `content` to the console's path `/join/STEP`, and returns the state of the link.
     async fn ask(&self, step: &str, content: Value) -> Result<LinkState, Failure> {
         let origin = self.origin;
         let unavailable = |why: String| Failure::new(ExitCode::Unavailable, format!("the console at {origin} {why}"));
@@ -139,7 +148,8 @@ impl Link<'_> {
         serde_json::from_value(body).map_err(|_| unavailable(format!("has sent no invitation: status {status}")))
     }
 
-    /// Outlasts a restart of the console.
+    /// Polls the console until this host is admitted, and returns the admission file. Keeps trying while the console is
+    /// unavailable, so the wait survives a restart of the console.
     async fn await_admission(&self, limit: Duration, reporter: &Reporter) -> Result<Vec<u8>, Failure> {
         let started = Monotonic::now();
         let mut reported = String::new();

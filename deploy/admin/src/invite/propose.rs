@@ -1,4 +1,5 @@
-//! The served console proposes the newcomer of each used link, and follows that proposal to its end.
+//! The background task of the served console for invitations. When a newcomer has used a link to send public keys (a
+//! *claim*), the task proposes to admit the newcomer, and follows that proposal to its end.
 //!
 //! The console proposes again only if another change of the organism has voided the intent. A decline, a RED or the
 //! expiry ends the invitation, even while the console is down.
@@ -29,19 +30,22 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long one step waits for persons.
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Runs for ever. `open` returns the console's own client.
+/// Looks for used links, and advances each one step by step, with at most one running step for each link. Never
+/// returns. `open` returns the console's own client.
 pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> Infallible {
-    let mut started = BTreeSet::new();
+    let mut running_ids = BTreeSet::new();
     let mut running = FuturesUnordered::new();
     loop {
         for invitation in store.all() {
-            if waiting(store, &invitation).is_some() && started.insert(invitation.id.clone()) {
+            if progress_if_waiting(store, &invitation).is_some() && running_ids.insert(invitation.id.clone()) {
                 running.push(follow(store, invitation, &open));
             }
         }
+        // Drive the running steps for one `POLL_INTERVAL`. `work` never ends by itself, so the timeout is also the
+        // pause.
         let work = async {
             while let Some(id) = running.next().await {
-                started.remove(&id);
+                running_ids.remove(&id);
             }
             std::future::pending::<()>().await;
         };
@@ -49,8 +53,9 @@ pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Clien
     }
 }
 
-/// The progress of an invitation that needs the console.
-fn waiting(store: &Invitations, invitation: &Invitation) -> Option<Progress> {
+/// The invitation's progress, if its link is used and the newcomer still waits. `None` if the console has nothing to
+/// do.
+fn progress_if_waiting(store: &Invitations, invitation: &Invitation) -> Option<Progress> {
     if invitation.is_over(world::now_unix_ms()) {
         return None;
     }
@@ -59,18 +64,18 @@ fn waiting(store: &Invitations, invitation: &Invitation) -> Option<Progress> {
 
 /// Takes one step, and stores the result. Returns the invitation's id.
 async fn follow(store: &Invitations, invitation: Invitation, open: &impl Fn() -> Result<Client, Failure>) -> String {
-    if let (Some(mut progress), Ok(client)) = (waiting(store, &invitation), open()) {
+    if let (Some(mut progress), Ok(client)) = (progress_if_waiting(store, &invitation), open()) {
         let client = client.with_reporter(Reporter::default());
         match step(store, &invitation, &client, &mut progress).await {
             Ok(()) => {}
             Err(failure) if is_temporary(&failure) => {}
-            // An operator can repair this, for example a full disk.
+            // An operator can repair such an error, for example a full disk, so the invitation keeps waiting.
             Err(failure) if failure.code == ExitCode::Error => {
                 progress.stage = Stage::Waiting(format!("waiting for a repair of the console: {}", failure.text));
             }
             Err(failure) => progress.stage = Stage::Ended(failure.to_string()),
         }
-        // Without this result the console would forget its intent, and could miss a decline.
+        // Retry until the progress is stored. Otherwise the console would forget its intent, and could miss a decline.
         while store.set_progress(&invitation, &progress).is_err() {
             world::sleep(POLL_INTERVAL).await;
         }
@@ -82,15 +87,18 @@ fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate) || is_voided(failure)
 }
 
-/// An intent is unknown if a node is behind, or if a recovery has dropped it.
+/// Whether the intent is void, because its epoch has ended or because the node does not know it. An intent is unknown
+/// if the node is behind, or if a recovery has dropped the intent.
 fn is_voided(failure: &Failure) -> bool {
     matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::UnknownIntent))
         || failure.cause == Some(FailureCause::EpochEnded)
 }
 
-/// Waits until the intent is in force, or is void without a decline.
+/// Waits for the end of the intent. Returns `Ok` if its change is in force, or if the intent is void and no person had
+/// declined it.
 async fn await_end(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
-    // One decline leaves the intent open for the other persons. A new intent would not show them that decline.
+    // One decline leaves the intent open for the other persons. If the intent then becomes void, a new intent would
+    // hide that decline from them. So note the first decline, and fail with it in that case.
     let first_decline = Arc::new(OnceLock::new());
     let noted = Arc::clone(&first_decline);
     let reporter = Reporter::new(move |progress| {
@@ -122,6 +130,7 @@ async fn step(
     }
     let client = client.for_call().await?;
     let rules = client.in_force().await?;
+    // A newer invitation for the same name may have replaced this one during the wait.
     let is_replaced = store.all().iter().all(|it| it.id != invitation.id);
     if is_replaced {
         return Ok(());
@@ -130,6 +139,7 @@ async fn step(
         Claim::Passkey(passkey) => {
             let key = console_key(store, &passkey.subject_id, &rules)?;
             let change = change::of_person(invitation, &passkey, key, &rules)?;
+            // A person installs nothing, so the file is empty.
             change.map_or(NextStep::Install(Vec::new()), |it| NextStep::Propose(Box::new(it)))
         }
         Claim::Host(party) => {
@@ -139,6 +149,7 @@ async fn step(
     };
     progress.stage = match next {
         NextStep::Install(file) => Stage::Joined(BASE64_STANDARD.encode(file)),
+        // `grounds` are the stops in force.
         NextStep::Propose(_) if !rules.grounds.is_empty() => {
             Stage::Waiting("waiting for the reset of a stop, because every stop holds an admission".to_owned())
         }

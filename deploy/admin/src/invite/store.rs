@@ -1,9 +1,10 @@
-//! The invitations in the folder of a served console. Each file has one writer, and no file has a link's secret.
+//! Stores the invitations as files in the folder of a served console, where `redlatch invite` and the console share
+//! them. Each file has only one writer, and no file contains a link's secret. `ID` is the digest of that secret.
 //!
 //! ```text
-//!   NAME.invitation   by `invite`. A new one replaces it, which voids the earlier link.
+//!   NAME.invitation   written by `invite`. A new invitation replaces it, which voids the earlier link.
 //!   ID.claim          the newcomer's public keys. It is never replaced, so a link works once.
-//!   ID.progress       how far the console's proposal is
+//!   ID.progress       how far the console's proposal has come
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ const ENDING: &str = "invitation";
 const ORIGIN_FILE: &str = "origin";
 const ASK_AGAIN: &str = "ask for a new invitation";
 
-/// The file with the key by which the served console acts for a person. That key approves nothing.
+/// The file with the key by which the served console acts for a person. That key cannot approve anything.
 pub fn person_key(folder: &Path, person: &SubjectId) -> PathBuf {
     // A name may contain a slash.
     folder.join("persons").join(format!("{}.key", person.as_str().replace('/', "%")))
@@ -78,7 +79,8 @@ impl Invitation {
         Err(Failure::new(ExitCode::Refused, format!("the invitation for {} has expired", self.name)).hint(ASK_AGAIN))
     }
 
-    /// Whether the console has given up. Persons have a day to decide about a link that was used at the last moment.
+    /// Whether the console has given up this invitation. That begins a day after the link expires, so that persons have
+    /// a day to decide about a link that was used at the last moment.
     pub(super) fn is_over(&self, now: u64) -> bool {
         now >= self.expires_at.saturating_add(DAY_MS)
     }
@@ -95,7 +97,7 @@ pub(super) enum Claim {
 }
 
 impl Claim {
-    /// Refuses keys for another role or name than the invited one.
+    /// Parses the newcomer's keys. Refuses keys whose role or name differs from the invitation.
     fn read(invitation: &Invitation, bytes: &[u8]) -> Result<Claim, Failure> {
         let claim = if invitation.role == InvitedRole::Person {
             let key = HumanKeyV1::from_canonical(bytes).ok();
@@ -108,7 +110,10 @@ impl Claim {
     }
 }
 
-/// How far an invitation is. It lacks the code: the invited person must never be shown the code of a thief.
+/// The stage of an invitation, as every holder of its link can see it.
+///
+/// It leaves out the code, which is the fingerprint of the claimed keys. If a thief has used the link, the invited
+/// person must never see the thief's code, and read it out as their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", content = "detail", rename_all = "lowercase")]
 pub enum Stage {
@@ -126,7 +131,7 @@ pub enum Stage {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub(super) stage: Stage,
-    /// The digest of the last intent.
+    /// The digest of the last intent that the console has proposed for this link.
     pub(super) proposed: Option<String>,
 }
 
@@ -150,7 +155,8 @@ impl Invitations {
         self.folder().join(format!("{}.claim", invitation.id))
     }
 
-    /// Root writes as the folder's owner, because the console could have put a link there.
+    /// Writes `content` as JSON to the file `name`. The Unix user root writes as the folder's owner, because the
+    /// console could have put a symbolic link there.
     fn write(&self, name: &str, content: &impl Serialize) -> Result<(), Failure> {
         let path = self.folder().join(name);
         let bytes = serde_json::to_vec(content).expect("texts and numbers are JSON");
@@ -171,7 +177,7 @@ impl Invitations {
 
     pub(super) fn origin(&self) -> Result<String, Failure> {
         let stored = file::read_file(&self.folder().join(ORIGIN_FILE)).unwrap_or_default();
-        // People paste the link into a shell.
+        // People paste the link into a shell, so accept only harmless characters.
         let is_plain = |text: &str| text.chars().all(|it| it.is_ascii_alphanumeric() || "/.-:[]".contains(it));
         let origin = serde_json::from_slice::<String>(&stored).ok();
         origin.filter(|it| is_plain(it) && HttpService::parse_url(it).is_ok()).ok_or_else(|| {
@@ -184,7 +190,7 @@ impl Invitations {
         self.write(&format!("{}.{ENDING}", invitation.name), invitation)
     }
 
-    /// The last invitation for each name. An unreadable file counts as no invitation.
+    /// The last invitation for each name. Unreadable or invalid files are skipped.
     pub(super) fn all(&self) -> Vec<Invitation> {
         let files = std::fs::read_dir(self.folder()).into_iter().flatten().flatten().map(|it| it.path());
         let files = files.filter(|path| path.extension().is_some_and(|it| it == ENDING));
@@ -192,7 +198,7 @@ impl Invitations {
         read.filter(|it| it.id.parse::<Digest>().is_ok() && check_name(&it.name).is_ok()).collect()
     }
 
-    /// The invitation of a link, and how far it is at the time `now`.
+    /// Returns the invitation with this secret, and its stage at the time `now`.
     ///
     /// # Errors
     /// [`Failure`] if the link is wrong, replaced or expired.
@@ -208,7 +214,8 @@ impl Invitations {
         Ok((invitation, stage))
     }
 
-    /// Uses a link up, with the record of a passkey or a host's enrolment as JSON. The same keys may come again.
+    /// Stores the newcomer's keys, which uses the link up. `keys` is the record of a passkey, or a host's enrolment as
+    /// JSON. Repeating the call with the same keys succeeds.
     ///
     /// # Errors
     /// As [`Invitations::find`], or if the keys do not fit, or if other keys have used the link.

@@ -42,7 +42,7 @@ pub struct New {
 /// Creates one more node in the folder of a development organism.
 ///
 /// # Errors
-/// [`Failure`] if the folder has no development organism, or has such a node.
+/// [`Failure`] if the folder has no development organism, or already has a node with this name.
 pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
     let folder = folder_of(folder)?;
     let genesis = genesis(&folder)?;
@@ -75,7 +75,7 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
     ))
 }
 
-/// The organism's folder. Refuses folders without a development organism.
+/// Returns the canonical path of `folder`. Refuses a folder without a development organism.
 fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
         let text =
@@ -130,7 +130,8 @@ struct CreatedNode {
     pin: String,
 }
 
-/// Creates keys, certificate and configuration. Copies the other settings from an existing node.
+/// Creates the new node's keys, certificate and configuration. Copies all other settings from `template`, which is the
+/// configuration file of an existing node.
 fn make(folder: &Path, genesis: &GenesisV1, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
@@ -152,7 +153,7 @@ fn make(folder: &Path, genesis: &GenesisV1, template: &Path, number: u64, name: 
         keys,
         listen: listen()?,
         peers: peers(folder)?,
-        // The template's folder belongs to its node.
+        // Do not copy the archive's settings: the template's archive folder belongs to the template's node.
         archive: ArchiveConfig::default(),
         ..template
     };
@@ -181,11 +182,13 @@ fn peers(folder: &Path) -> Result<std::collections::BTreeMap<String, String>, Fa
     Ok(peers)
 }
 
-/// Every other configuration file, with the table that lists nodes and the address to add to it.
+/// Returns every configuration file except the new node's. Each tuple has the file's path, the name of its table that
+/// lists nodes, and the address of the new node that belongs in that table.
 fn other_configurations(
     folder: &Path,
     new_node: &CreatedNode,
 ) -> Result<Vec<(PathBuf, &'static str, String)>, Failure> {
+    // Each row: the subfolder, the name of the configuration file, and its table of nodes.
     let locations = [
         ("nodes", "node.toml", "peers"),
         ("verifiers", "verifier.toml", "nodes"),

@@ -4,6 +4,12 @@
 //!   backup, decided again ─▶ longest tail of a survivor, decided again ─▶ recovery/leaves
 //!   signed heads, receipts, boots, last RED, what people know ──────────▶ recovery/findings
 //! ```
+//!
+//! A *survivor* is a node that still runs, or whose store can still be read. Its *tail* is its leaves after those of
+//! the backup. To *decide a leaf again* is to replay it through the journal's rules, which checks that the leaf is
+//! valid. The new history will keep the backup and the best tail: these are the *kept leaves*. The *findings* record
+//! all that is known about the lost leaves after them. A *head* is the size and Merkle root of the journal at one
+//! point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -52,8 +58,8 @@ pub struct Collect {
     pub known: Known,
 }
 
-/// Stores in a backup what survivors and people know beyond it. `operator` opens the client that asks the parties. It
-/// is not called if the request names stores.
+/// Collects what parties and people know about the leaves after a backup, and stores it in the backup's folder.
+/// `operator` opens the client that asks the parties. It is not called if `--store` names the stores of stopped nodes.
 ///
 /// # Errors
 /// [`Failure`] if the folder has no backup of this organism, or if two parties contradict each other.
@@ -89,7 +95,7 @@ pub async fn collect(
     }
     let has_no_head = arguments.stores.is_empty() && answers.heads.is_empty();
     let collected = backup.collect(answers, &rosters, &arguments.known)?;
-    let has_lost = collected.lost.0 > 0;
+    let has_lost_leaves = collected.lost.0 > 0;
     Ok(Advised::new(collected)
         .and_if(
             has_no_head,
@@ -97,12 +103,12 @@ pub async fn collect(
              [verifiers] in the configuration of this operator",
         )
         .and_if(
-            has_lost,
+            has_lost_leaves,
             "name what you know about the lost leaves: a journal receipt (--receipt FILE), a revoked subject (--revoked NAME), \
              a revoked key (--revoked-key ID), an act of the root (--act FILE). A stopped node may have more in its \
              log (--store DATA-FOLDER, on its host)",
         )
-        .and_if(has_lost, REFUSALS_MAY_BE_LOST)
+        .and_if(has_lost_leaves, REFUSALS_MAY_BE_LOST)
         .and("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT"))
 }
 
@@ -120,7 +126,7 @@ pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, Sig
     Ok((lock, head))
 }
 
-/// Refuses a backup of another organism than the client's.
+/// Refuses a backup that does not belong to the client's organism.
 pub(super) fn check_organism(backup: &Path, head: &SignedHead, client: &Client) -> Result<(), Failure> {
     if client.genesis.organism_id() == head.checkpoint.origin.organism {
         return Ok(());
@@ -152,7 +158,7 @@ pub(super) fn open_store(data: &Path, organism: OrganismId, reporter: &Reporter)
 /// A backup whose leaves were decided again.
 pub(super) struct Backup {
     folder: TileFolder,
-    /// The journal, and the history in which the backup ends.
+    /// The journal's name, which includes the history in which the backup ends.
     origin: Origin,
     replay: Replay,
     reporter: Reporter,
@@ -180,8 +186,8 @@ impl Backup {
         self.origin.history
     }
 
-    /// The policies by which a head of a history may be signed: those of the backup's roster, of `rosters`, and of the
-    /// rosters in the leaves of survivors.
+    /// The trust policies under which a signed head of `history` is accepted. There is one for each known roster: the
+    /// backup's roster, those in `rosters`, and those in the leaves of `tail`.
     fn policies(&self, history: u64, rosters: &[RosterV1], tail: &Tail) -> Vec<Policy> {
         let mut origin = Origin { history, ..self.origin };
         for event in tail.events() {
@@ -190,14 +196,15 @@ impl Backup {
             }
         }
         let governance = self.replay.state().authority.governance.as_ref();
-        let own = governance.map(|it| it.roster.clone());
-        let later = tail.events().filter_map(|event| event.roster().cloned());
-        let rosters = own.into_iter().chain(rosters.iter().cloned()).chain(later);
+        let of_backup = governance.map(|it| it.roster.clone());
+        let of_tail = tail.events().filter_map(|event| event.roster().cloned());
+        let rosters = of_backup.into_iter().chain(rosters.iter().cloned()).chain(of_tail);
         let policies = rosters.filter_map(|roster| Policy::of(&origin, &roster).ok());
         policies.collect()
     }
 
-    /// Reads the leaves of a stopped node on this host, and the leaves that follow from the end of its log.
+    /// Returns the tail of a stopped node on this host: the leaves that the node has applied, and then the leaves that
+    /// the unapplied entries at the end of its Raft log would produce.
     ///
     /// # Errors
     /// [`Failure`] if the store cannot be read, or if it contradicts the backup.
@@ -205,11 +212,12 @@ impl Backup {
         let data = node.data();
         let backup = self.head();
         let size = node.size()?;
+        // A node that is behind the backup needs the replay up to its own last leaf.
         let replay =
             if size < backup.size { replay(&self.folder, Some(size), &self.reporter)? } else { self.replay.clone() };
         let mut tail = Tail::applied(node.leaves(backup.size)?);
         if !node.has_log()? {
-            // The node was restored, and has never begun the new history.
+            // The node was restored, but has never run in the new history. So drop the leaves of that history.
             tail.leave_history();
         }
         let no_heads = BTreeMap::new();
@@ -219,39 +227,40 @@ impl Backup {
         let Some(log_end) = node.log_end(state).await? else {
             return Ok(tail);
         };
-        // The node may not have applied all leaves that the backup has.
+        // If the node is behind the backup, the first leaves from its log overlap with the backup.
         let overlap = usize::try_from(backup.size.saturating_sub(size)).unwrap_or(usize::MAX);
-        let (backed_up, new) = log_end.leaves.split_at(overlap.min(log_end.leaves.len()));
+        let (backed_up, beyond_backup) = log_end.leaves.split_at(overlap.min(log_end.leaves.len()));
         let backed_up = Tail { leaves: backed_up.to_vec(), ..Tail::default() };
         let (_, replay) = backed_up.decide(replay, &no_heads)?;
         if size < backup.size && replay.state().kept() != backup {
-            // The entries in its log are older, or were never committed.
+            // The node's log does not lead to the backup's head: it ends earlier, or its entries were never committed.
             self.reporter.notice(format!("{} has nothing that the backup lacks", data.display()));
             return Ok(tail);
         }
-        tail.leaves.extend_from_slice(new);
+        tail.leaves.extend_from_slice(beyond_backup);
         tail.log_end = Some((log_end.term, log_end.index));
         self.reporter.notice(format!(
             "{}: {} leaves more than the backup, {} of them from the end of its log",
             data.display(),
             tail.leaves.len(),
-            new.len()
+            beyond_backup.len()
         ));
         Ok(tail)
     }
 
-    /// The findings of earlier runs about this history, and the leaves that they had.
+    /// The findings that earlier runs of `collect` have stored, and the tail that those runs have chosen. Both are
+    /// empty if there was no earlier run, or if its findings are about an older history than the backup's.
     fn earlier(&self) -> Result<(FindingsV1, Tail), Failure> {
         let history = self.history();
         let head = self.head();
-        let new = || (FindingsV1::new(history, head), Tail::default());
+        let empty = || (FindingsV1::new(history, head), Tail::default());
         let Some(findings) = FindingsV1::read(&self.folder)? else {
-            return Ok(new());
+            return Ok(empty());
         };
         if findings.history < history {
             self.reporter
                 .notice(format!("the earlier findings are about history {} and are replaced", findings.history));
-            return Ok(new());
+            return Ok(empty());
         }
         let leaves = self.folder.survivors(head.size)?;
         let committed = findings.committed.saturating_sub(head.size);
@@ -263,7 +272,7 @@ impl Backup {
         Ok((findings, tail))
     }
 
-    /// Chooses the leaves that a new leader would have.
+    /// Chooses, among `earlier` and `tails`, the tail that a newly elected Raft leader would have.
     fn choose(&self, earlier: Tail, tails: Vec<Tail>) -> Result<Tail, Failure> {
         tails.into_iter().try_fold(earlier, |tail, next| {
             tail.or(next).map_err(|index| {
@@ -273,8 +282,9 @@ impl Backup {
         })
     }
 
-    /// Adds the first leaves of the histories that acts of the root have begun after these ones. They follow from the
-    /// act alone, so no survivor needs to have them.
+    /// Applies the earlier recoveries among `acts` that the tail does not have yet. Each one cuts the tail back to the
+    /// leaves that the recovery kept, and appends the first leaves of its new history. Those first leaves follow from
+    /// the act alone, so no survivor needs to have them.
     fn with_recoveries(&self, mut tail: Tail, acts: &[Signed<RootActV1>]) -> Result<Tail, Failure> {
         for act in acts {
             let recovery = act.record().recovery_optional.as_ref();
@@ -297,8 +307,9 @@ impl Backup {
         Ok(tail)
     }
 
-    /// Adds everything that is known now to the findings, and stores them with the leaves in the folder. The `rosters`
-    /// are proven from the genesis on.
+    /// Adds everything that is known now to the findings, and stores the findings and the chosen tail in the backup's
+    /// folder.
+    /// The caller must have verified the `rosters`, from the genesis on.
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
@@ -311,11 +322,12 @@ impl Backup {
         let backup = self.head();
         let policies = self.policies(findings.history, rosters, &tail);
         let receipts = known.read_receipts(&policies)?;
-        let proven = receipts.iter().map(|(_, it)| JournalHeadV1 { size: it.size, root: it.root });
+        let receipt_heads = receipts.iter().map(|(_, it)| JournalHeadV1 { size: it.size, root: it.root });
         let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
-        // Without lost leaves, the earlier run's last head has no signatures.
+        // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed head, but
+        // only the end of the leaves that the run kept.
         let earlier_head = Some(findings.last_seen).filter(|_| findings.lost() > 0);
-        let heads = by_size(heads.chain(proven).chain(earlier_head).chain([backup]))?;
+        let heads = by_size(heads.chain(receipt_heads).chain(earlier_head).chain([backup]))?;
         let (tail, state) = self.decide(tail, &heads)?;
         for event in tail.events() {
             if let Event::RootActed(_, _, act) = event {
@@ -325,10 +337,9 @@ impl Backup {
         let governance = self.replay.state().authority.governance.as_ref();
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
         let kept = state.kept();
-        let last = heads.last_key_value();
-        let last = last.map(|(size, root)| JournalHeadV1 { size: *size, root: *root });
+        let longest_head = heads.last_key_value().map(|(size, root)| JournalHeadV1 { size: *size, root: *root });
         findings.kept = kept;
-        findings.last_seen = last.filter(|it| it.size > kept.size).unwrap_or(kept);
+        findings.last_seen = longest_head.filter(|it| it.size > kept.size).unwrap_or(kept);
         let highest = state.highest_number().max(answers.highest);
         findings.highest = findings.highest.max(highest);
         if let Some((sentinel, end)) = answers.outbox {
@@ -358,7 +369,9 @@ impl Backup {
         })
     }
 
-    /// Decides the leaves of survivors again. Leaves of a log's end that were never committed are left out.
+    /// Decides the tail's leaves again, and returns the usable part of the tail with the state after it. Leaves from
+    /// the end of a log are dropped if they turn out never to have been committed. `heads` maps the size of each signed
+    /// head to its root.
     fn decide(&self, mut tail: Tail, heads: &BTreeMap<u64, Digest>) -> Result<(Tail, State), Failure> {
         loop {
             let (usable, replay) = tail.decide(self.replay.clone(), heads)?;
@@ -368,12 +381,13 @@ impl Backup {
                 let state = state.map_err(|fault| contradiction(position, &fault.to_string()))?;
                 return Ok((tail, state));
             }
+            // The replay may have gone past the usable leaves, so cut the tail and replay it again.
             tail.leaves.truncate(usable);
             tail.committed = tail.committed.min(usable);
         }
     }
 
-    /// The state after all leaves that the new history keeps, and the findings about the others.
+    /// Returns the state after the kept leaves, and the findings about the lost leaves.
     ///
     /// # Errors
     /// [`Failure`] if nothing was collected for this backup, or if the backup has changed since.
@@ -415,12 +429,12 @@ fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalHeadV1> {
     accepted.next().map(|it| JournalHeadV1 { size: it.checkpoint.size, root: it.checkpoint.root })
 }
 
-/// The root of each signed head by its size.
+/// Maps the size of each signed head to its root. Fails if two heads of the same size have different roots.
 fn by_size(heads: impl Iterator<Item = JournalHeadV1>) -> Result<BTreeMap<u64, Digest>, Failure> {
     let mut roots = BTreeMap::new();
     for head in heads {
-        let known = roots.insert(head.size, head.root);
-        if known.is_some_and(|root| root != head.root) {
+        let earlier_root = roots.insert(head.size, head.root);
+        if earlier_root.is_some_and(|root| root != head.root) {
             let last = head.size.saturating_sub(1);
             return Err(contradiction(last, "two signed heads contradict each other"));
         }

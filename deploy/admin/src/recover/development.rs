@@ -1,4 +1,5 @@
-//! The recovery of a development organism: its folder has all stores and all keys, so one command does every step.
+//! The recovery of a development organism, for `redlatch restore`. The organism's folder has all stores and all keys,
+//! even the root's. So one call does the work of `recover collect`, `recover draft` and `root sign`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,8 +24,8 @@ use crate::root::draft::Changes;
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Asks all parties of the organism in `folder`, and signs the act that begins a new history after a backup. `nodes`
-/// has the name and configuration of each node. No process of the organism may run. Calls `confirm` when all inputs
-/// are there, before the long work.
+/// has the name and configuration of each node. No process of the organism may run. Calls `confirm` after checking
+/// the inputs, and before the slow replay of the backup.
 ///
 /// # Errors
 /// [`Failure`] if the backup cannot be used, or if the stores contradict each other.
@@ -59,7 +60,7 @@ pub(crate) async fn sign_act(
             Err(failure) => return Err(failure),
         }
     }
-    // The verifiers and the sentinel remember a part of what the lost leaves had.
+    // Start the verifiers and the sentinel briefly, because they remember some facts from the lost leaves.
     let mut parties = dev::start_parties(folder)?;
     answers.ask_parties(&client, START_TIMEOUT).await;
     dev::stop(&mut parties).await;
@@ -71,10 +72,11 @@ pub(crate) async fn sign_act(
     }
     let (state, mut findings) = backup.into_kept()?;
     let changes = Changes::with_reason("restored from a backup");
+    // The act replaces no node, and its history gets the next number.
     let draft = draft(&state, &findings, &changes, &[], None)?;
     check(state, &draft)?;
     let act = Envelope::seal(draft.scope, &root, &draft.act);
-    // If all nodes are lost again before the next backup, this is the only copy of the act.
+    // Store the act with the findings. If all nodes are lost again before the next backup, that is its only copy.
     findings.add_act(act.clone());
     findings.store(&backup_folder)?;
     act.open().map_err(|why| Failure::new(ExitCode::Error, why.to_string()))

@@ -1,7 +1,10 @@
-//! `redlatch recover draft`: the act of the root that begins a new history after a backup.
+//! `redlatch recover draft`: drafts the act of the root that begins a new history after a backup.
 //!
-//! The act keeps the rules and parties that were in force last, also those that a lost act of the root has changed. It
-//! can replace more of them: nodes whose keys are lost, and everything that `redlatch root draft` can.
+//! The new history continues after the *kept leaves*, which `recover collect` has gathered. The *findings* say what is
+//! known about the lost leaves after them. A *lost act* is an act of the root whose leaf is among those lost leaves.
+//!
+//! The new act keeps the last rules and parties, including the changes of lost acts. It can also replace nodes whose
+//! keys are lost, and make the changes of `redlatch root draft`. A *successor* is a new party that replaces a lost one.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +33,8 @@ use crate::root::draft::{Changes, Draft};
 use crate::root::replace::Successors;
 use crate::root::{Replacements, SIGN_NEXT, create_once, drafted};
 
-/// The growth keeps this allowance, because persons with only a phone must approve its reset.
+/// The warning after a move from one server to separate servers (`--grow`). That act keeps the allowance
+/// `served-passkeys`, because persons who have only a phone must be able to approve the reset after the act.
 const SERVED_PASSKEYS_STAY: &str = "warning: an intruder on the console's server can still get any change signed. Once \
     persons have local consoles, end that with redlatch root draft --forbid served-passkeys";
 
@@ -92,6 +96,8 @@ pub fn draft_act_replacing(
     write_draft(arguments, Some((operator, replacements)), reporter)
 }
 
+/// Drafts the act, checks it and writes it. For an act with successors, `replacing` has the operator's client and the
+/// options that name the successors.
 fn write_draft(
     arguments: &DraftRecovery,
     replacing: Option<(&Client, &Replacements)>,
@@ -101,6 +107,7 @@ fn write_draft(
     // Check every input first, because deciding the leaves again takes long.
     let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
     collected(&TileFolder::new(&arguments.folder))?;
+    // With successors, a repeat may find its own draft. `create_once` accepts that below.
     if replacing.is_none() && out.file().is_some_and(std::path::Path::exists) {
         let path = arguments.out.clone();
         return Err(FileError::Exists { path }.into());
@@ -138,14 +145,15 @@ fn write_draft(
     Ok(Advised { answer, advice }.and_if(!findings.silent.is_empty(), silent).and(SIGN_NEXT))
 }
 
-/// The backup may know later rosters than the operator.
+/// Reads the successors' enrolments. Also takes the rosters in the backup into account, because they may be newer than
+/// the operator's.
 fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> Result<Successors, Failure> {
     let folder = TileFolder::new(backup);
     check_organism(backup, &signed_head(&folder)?, operator)?;
     let mut rosters = operator.rosters().clone();
     let links = folder.rosters()?;
     for link in &links {
-        // A link that does not follow changes nothing.
+        // A link that does not extend the chain leaves it unchanged, so the error can be ignored.
         let _ = rosters.add_link_among(link, &links);
     }
     let mut successors = Successors::read(request, operator)?;
@@ -153,7 +161,7 @@ fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> 
     Ok(successors)
 }
 
-/// The verifiers that have not answered, and that the act keeps.
+/// The verifiers that did not answer `recover collect`, and that the act does not replace.
 fn missing_verifiers(roster: &RosterV1, findings: &FindingsV1, successors: &Successors) -> Vec<String> {
     let names = roster.verifiers.iter().map(|it| it.verifier_id.to_string());
     let kept = names.filter(|name| successors.parties.iter().all(|it| it.name != *name));
@@ -190,6 +198,8 @@ pub(super) fn draft(
     draft_with(state, findings, changes, nodes, history, &Successors::default())
 }
 
+/// Like `draft`, but also gives the `successors` their seats. In this function and its helpers, `kept` is the
+/// governance after the kept leaves.
 fn draft_with(
     state: &State,
     findings: &FindingsV1,
@@ -203,18 +213,19 @@ fn draft_with(
     let answer = view::in_force(&state.authority).ok_or_else(no_genesis)?;
     let mut in_force = InForce::read(&answer)?;
     let mut persons = None;
-    let lost = acts.iter().map(Signed::record);
-    for act in lost.filter(|act| act.number > kept.root_acts) {
+    let lost_acts = acts.iter().map(Signed::record).filter(|act| act.number > kept.root_acts);
+    for act in lost_acts {
         in_force.kernel = act.kernel.clone();
         in_force.roster = act.roster.clone();
         persons = merged(persons, act.persons_optional.clone());
     }
-    let persons = persons.map(|it| without_ended(it, kept, findings));
+    let persons = persons.map(|it| with_later_changes(it, kept, findings));
     let persons = persons.transpose()?;
     recover_roster(&mut in_force.roster, kept, findings, nodes)?;
-    let sentinel = in_force.roster.sentinel.key;
+    let sentinel_before = in_force.roster.sentinel.key;
     let last = last_number(findings)?;
-    // The act follows from every roster and act that a party may know.
+    // The lost journal never reached the number `last`. So the new act and its roster come after every act and roster
+    // that any party may know.
     in_force.root_acts = last;
     in_force.roster.roster_epoch = RosterEpoch(last);
     let mut act = changes.for_recovery(&in_force, state.authority.clock.state_time)?;
@@ -225,8 +236,9 @@ fn draft_with(
     }
     successors.seat(&mut act, &kept.roster, findings.kept, kept.feature_level)?;
     let sentinel_after = act.roster.sentinel.key;
-    // A lost act may have replaced the sentinel already.
-    let old_sentinel = if sentinel_after == sentinel { kept.roster.sentinel.key } else { sentinel };
+    // If this act keeps the sentinel, a lost act may have replaced it. The old sentinel is then that of the kept
+    // leaves.
+    let old_sentinel = if sentinel_after == sentinel_before { kept.roster.sentinel.key } else { sentinel_before };
     act.old_outbox_root_optional = (sentinel_after != kept.roster.sentinel.key).then(|| {
         let (_, root) = outbox(state, kept, findings, &old_sentinel);
         root
@@ -242,14 +254,14 @@ fn draft_with(
     Ok(Draft { scope, act, setup: None })
 }
 
-/// Updates `roster` with the last one that a party knows, and replaces the lost `nodes`.
+/// Updates `roster` from the newest roster in the findings, and replaces the lost `nodes`.
 fn recover_roster(
     roster: &mut RosterV1,
     kept: &Governance,
     findings: &FindingsV1,
     nodes: &[(&str, RosterNode)],
 ) -> Result<(), Failure> {
-    // The leaves that removed a node or a verifier may be lost. Its keys must not return.
+    // The leaf that removed a node or a verifier may be lost, but the removed party's keys must not return.
     let last_roster = findings.roster.as_ref();
     let is_later = |it: &&RosterV1| it.roster_epoch > roster.roster_epoch;
     if let Some(last) = last_roster.filter(is_later) {
@@ -257,7 +269,7 @@ fn recover_roster(
         roster.verifiers.clone_from(&last.verifiers);
         roster.builds.clone_from(&last.builds);
     }
-    // The leaf that raised the level may be lost too.
+    // The leaf that raised the feature level may be lost too. Drop the lists of builds that the kept level cannot have.
     if kept.feature_level < EVIDENCE_LEVEL {
         roster.builds = Default::default();
     } else if kept.feature_level < SERVICE_BUILDS_LEVEL {
@@ -270,7 +282,8 @@ fn recover_roster(
     Ok(())
 }
 
-/// The last known entry of the outbox that belongs to this sentinel, and the root after it.
+/// The number of the last known entry in this sentinel's outbox, and the outbox root after that entry. Both are zero if
+/// neither the kept leaves nor the findings know an entry.
 fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &PublicKey) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
     let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
@@ -279,11 +292,12 @@ fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &Pu
     last.unwrap_or((OutboxEpoch(0), Digest::ZERO))
 }
 
-/// The persons of lost acts, without those who were revoked later. If a person got a new key later, that key counts.
+/// Brings the persons that lost acts have named up to date. Removes those who were revoked later. A person who got a
+/// new key later gets the record with that key.
 ///
 /// # Errors
 /// [`Failure`] if it is unknown which key of a person is the last one.
-fn without_ended(
+fn with_later_changes(
     mut persons: ReplacedPersonsV1,
     kept: &Governance,
     findings: &FindingsV1,
@@ -299,14 +313,19 @@ fn without_ended(
             *person = later.clone();
         }
     }
-    // The recovery itself repeats the change of a subject that the kept leaves have.
+    // Leave out a person who is enrolled in the kept leaves, and whose record is in the findings. The recovery itself
+    // applies that record.
     let is_repeated = |it: &ClientIdentityV1| kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it);
     persons.subjects.retain(|it| !is_repeated(it));
     Ok(persons)
 }
 
-/// The record that has replaced the one of a lost act. A record of the act has the time of its draft, and the nodes may
-/// have accepted the act much later. So a key that was changed after the draft can be older than the act.
+/// Returns the record in the findings that has replaced `person`, which is a record from a lost act. `None` if the
+/// act's record is the latest.
+///
+/// Creation times cannot always settle the order. The act's record has the time of the draft, but the nodes may have
+/// accepted the act much later. So a key that was changed after the draft can still be older than the act. In that
+/// case, people must say which key came last.
 ///
 /// # Errors
 /// [`Failure`] if it is unknown which of two keys is the last one.
@@ -320,12 +339,13 @@ fn later_record<'a>(
     let Some(changed) = changed.find(|it| it.subject_id == *name) else {
         return Ok(None);
     };
-    // The lost act is later than all kept leaves.
-    let is_kept = kept
+    // The lost act is later than all kept leaves. So it is also later than a change that those leaves have or
+    // supersede.
+    let is_in_kept_leaves = kept
         .subjects
         .get(name)
         .is_some_and(|known| known.created_at > changed.created_at || known.public_key == changed.public_key);
-    if is_kept || changed.created_at < person.created_at {
+    if is_in_kept_leaves || changed.created_at < person.created_at {
         return Ok(None);
     }
     let key = changed.public_key;
@@ -345,15 +365,16 @@ fn later_record<'a>(
     }
 }
 
-/// The persons after two acts, of which the later one revokes all earlier approval keys.
+/// Combines the persons that two acts name. Only the later act's approval keys remain, because such an act revokes all
+/// earlier keys. A subject of the earlier act remains unless the later act names it too.
 fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) -> Option<ReplacedPersonsV1> {
     match (earlier, later) {
         (Some(earlier), Some(mut later)) => {
-            let is_new = |it: &ClientIdentityV1| {
+            let is_only_in_earlier = |it: &ClientIdentityV1| {
                 let mut subjects = later.subjects.iter();
                 subjects.all(|subject| subject.subject_id != it.subject_id)
             };
-            let subjects: Vec<_> = earlier.subjects.into_iter().filter(is_new).collect();
+            let subjects: Vec<_> = earlier.subjects.into_iter().filter(is_only_in_earlier).collect();
             later.subjects.extend(subjects);
             Some(later)
         }
@@ -361,7 +382,7 @@ fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) 
     }
 }
 
-/// Replaces the keys, the name and the number of a node. Its seat stays.
+/// Replaces the node `name` by `node`, with its keys, name and number. The new node is a voter if the old one was.
 fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<(), Failure> {
     let position = roster.nodes.iter().position(|it| it.name.as_str() == name);
     let Some(position) = position else {
@@ -375,15 +396,16 @@ fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<
     }
     roster.nodes.push(RosterNode { seat: replaced.seat, ..node.clone() });
     roster.nodes.sort_by_key(|it| it.node_id);
-    // No joining node can replace the old one any more.
+    // A joining node may have been meant to replace the old node. Clear that note, because the old node is gone.
     for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
         joining.replaces_optional.take_if(|it| *it == replaced.node_id);
     }
     Ok(())
 }
 
-/// Gives learners a vote until there are enough voters. A node that has lost its disk has no vote until its promotion,
-/// which a lost majority cannot decide. All nodes begin the new history with equal stores.
+/// Gives learners a vote until there are enough voters. A node that once lost its disk is a learner until its
+/// promotion, and no promotion can be decided without a majority. The vote is safe, because all nodes begin the new
+/// history with equal stores.
 fn restore_votes(roster: &mut RosterV1) {
     let missing = VOTERS_MIN.saturating_sub(roster.voters().count());
     let nodes = roster.nodes.iter_mut();
@@ -393,7 +415,8 @@ fn restore_votes(roster: &mut RosterV1) {
     }
 }
 
-/// Checks an act as the nodes will. The root has not signed it yet, so a key of this check takes the root's place.
+/// Checks an act as the nodes will. The root has not signed the act yet, so the check puts a throwaway key in the
+/// root's place and signs with that key. It leaves out the earlier acts, which the real root has signed.
 ///
 /// # Errors
 /// [`Failure`] with the reason for which the nodes would refuse it.

@@ -2,6 +2,10 @@
 //!
 //! Each run of `recover collect` adds to it, so that several hosts can be asked one after the other. `recover draft`
 //! makes the act of the root from it.
+//!
+//! The *kept leaves* are those of the backup, and then those that *survivors* (surviving nodes) still have. All later
+//! leaves are lost. A *number* is a value of any of the journal's counters, such as a marker's number or an epoch. The
+//! new history must never repeat a number that the lost leaves have used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -17,8 +21,9 @@ use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, Publi
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
 const FILE: &str = "recovery/findings";
 
-/// The least number after which a new history continues. Half of the numbers are for leaves that no party has reported.
-/// A verifier that knows of more refuses the act for ever.
+/// The lowest result of `last_number`. The counters of a new history continue after that result. At least half of the
+/// numbers up to it are a margin for lost leaves that no party has reported. A verifier that knows of more leaves than
+/// the margin covers refuses the act for ever.
 const LAST_NUMBER_MIN: u64 = 1_000_000;
 
 /// What the survivors and people know about a journal that its nodes have lost.
@@ -42,7 +47,8 @@ pub(crate) struct FindingsV1 {
     /// Acts of the root that the backup lacks, with the recoveries after it. Survivors may have the leaves of some.
     #[n(4)]
     pub(crate) acts: Vec<Envelope>,
-    /// Subjects that were revoked or got a new key, and that the kept leaves may still have as before.
+    /// The new records of subjects that were revoked or got a new key. The kept leaves may still have their old
+    /// records.
     #[n(5)]
     pub(crate) subjects: Vec<ClientIdentityV1>,
     /// Approval keys that were revoked.
@@ -54,23 +60,24 @@ pub(crate) struct FindingsV1 {
     /// The history that was lost, in which the kept leaves end.
     #[n(8)]
     pub(crate) history: u64,
-    /// Number of leaves that were certainly committed. The kept leaves after them come from the end of a log.
+    /// Number of leaves that were certainly committed. The kept leaves after them come from the unapplied end of a
+    /// stopped node's Raft log.
     #[n(9)]
     pub(crate) committed: u64,
     /// Term and index of the last entry in that log.
     #[n(10)]
     pub(crate) log_end: Option<(u64, u64)>,
-    /// The last roster that is proven, also if its leaf is lost. `None` if no run has seen one.
+    /// The last proven roster, even if its leaf is lost. `None` if no run of `recover collect` has seen a roster.
     #[n(11)]
     pub(crate) roster: Option<RosterV1>,
-    /// The last client keys of persons, where people had to say which key it is.
+    /// The values of `--last-key`: which client key a person had last, where receipts and acts leave that unclear.
     #[n(12)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub(crate) last_keys: BTreeMap<SubjectId, PublicKey>,
 }
 
 impl FindingsV1 {
-    /// Findings about a journal of which nothing but these leaves is known.
+    /// Empty findings, which know only the kept leaves.
     pub(super) fn new(history: u64, kept: JournalHeadV1) -> FindingsV1 {
         FindingsV1 {
             kept,
@@ -111,7 +118,8 @@ impl FindingsV1 {
         Ok(file::replace_file(&path(folder), &self.to_canonical(), Access::Public)?)
     }
 
-    /// Goes on in the history in which the kept leaves end. The last head of an earlier one says nothing about it.
+    /// Sets the history in which the kept leaves end. If that is another history than before, resets `last_seen`,
+    /// because a head of the earlier history says nothing about this one.
     pub(super) fn enter_history(&mut self, history: u64) {
         if self.history != history {
             self.history = history;
@@ -124,8 +132,11 @@ impl FindingsV1 {
         self.last_seen.size.saturating_sub(self.kept.size)
     }
 
-    /// A number that the lost journal has never reached: the next power of ten above twice the highest one that it can
-    /// have issued. No leaf raises a number by more than one. The margin covers unreported leaves.
+    /// Returns a number that the lost journal has never reached, or `None` on overflow.
+    ///
+    /// No leaf raises a number by more than one, so the known leaves have reached at most `highest + lost()`. That
+    /// value is doubled, as a margin for unreported leaves. The result is the next higher power of ten, and at least
+    /// `LAST_NUMBER_MIN`.
     pub(super) fn last_number(&self) -> Option<u64> {
         let reached = self.highest.checked_add(self.lost())?.checked_mul(2)?;
         let mut number = LAST_NUMBER_MIN;
@@ -135,7 +146,8 @@ impl FindingsV1 {
         Some(number)
     }
 
-    /// Adds a subject that was revoked or got a new key. A revocation is final. Of two keys, the newer one counts.
+    /// Adds a subject that was revoked or got a new key. A revocation is final. Otherwise the newer record of a subject
+    /// wins.
     pub(super) fn add_subject(&mut self, subject: ClientIdentityV1) {
         let order = |it: &ClientIdentityV1| (it.revoked_at_optional.is_some(), it.created_at);
         let mut known = self.subjects.iter_mut();
@@ -153,13 +165,13 @@ impl FindingsV1 {
         }
     }
 
-    /// Adds the end of a sentinel's outbox. Of two, the later one counts.
+    /// Records the end of a sentinel's outbox, unless a later end is already known.
     pub(super) fn add_outbox(&mut self, sentinel: PublicKey, end: (OutboxEpoch, Digest)) {
         let known = self.outboxes.entry(sentinel).or_insert(end);
         *known = end.max(*known);
     }
 
-    /// Adds a proven roster. Of two, the later one counts.
+    /// Records a proven roster, if it is later than the known one.
     pub(super) fn add_roster(&mut self, roster: &RosterV1) {
         let known = self.roster.as_ref().map(|it| it.roster_epoch);
         if known < Some(roster.roster_epoch) {
@@ -167,7 +179,7 @@ impl FindingsV1 {
         }
     }
 
-    /// Adds an act of the root. A recovery also brings the acts that it names.
+    /// Adds an act of the root. For the act of a recovery, also adds the earlier acts that it contains.
     pub(super) fn add_act(&mut self, act: Envelope) {
         if self.acts.contains(&act) {
             return;
@@ -195,7 +207,7 @@ impl FindingsV1 {
         self.acts.retain(|act| number(act).is_ok_and(|number| number > last));
     }
 
-    /// Notes which parties have answered now, and which have not.
+    /// Updates the list of silent parties: adds `silent`, and removes the parties that have `answered` in this run.
     pub(super) fn note_answers(&mut self, answered: &[String], silent: &[String]) {
         let earlier = std::mem::take(&mut self.silent);
         let silent: BTreeSet<String> = earlier.into_iter().chain(silent.iter().cloned()).collect();

@@ -1,4 +1,8 @@
-//! How a new history follows the kept leaves and the lost acts of the root.
+//! Builds the `RecoveryV1`: the part of an act that says how a new history continues the old one. `recover collect` and
+//! `recover draft` share these functions.
+//!
+//! The *kept leaves* are the leaves that the new history keeps, and `state` is always the state after them. The
+//! *findings* say what is known about the lost leaves.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
@@ -10,11 +14,11 @@ use redlatch_types::{Digest, OutboxEpoch, PublicKey, Signed};
 
 use super::findings::FindingsV1;
 
-/// The acts of the root that the backup lacks, in order. Readers need those that survivors have too: their proofs are
-/// lost.
+/// The acts of the root that the backup lacks, in order. This includes an act whose leaf a surviving node still has:
+/// the proof of that leaf is lost, so readers of the journal need the signed act itself.
 ///
 /// # Errors
-/// [`Failure`] if one is missing between them, or if the root did not sign one.
+/// [`Failure`] if the sequence of acts has a gap, or if the root did not sign one of the acts.
 pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<Signed<RootActV1>>, Failure> {
     let kept = governance(state)?;
     let acts = findings.signed_acts();
@@ -27,7 +31,8 @@ pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<S
     Ok(acts)
 }
 
-/// The key of the last sentinel. Only the root replaces it. `acts` are those that the backup lacks.
+/// The key of the latest sentinel. Only the root replaces a sentinel, so the key is in the last of the `acts` that the
+/// backup lacks, or else in the kept roster.
 ///
 /// # Errors
 /// [`Failure`] if the backup has no genesis.
@@ -37,21 +42,23 @@ pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootActV1>]) -> Result
     Ok(last.sentinel.key)
 }
 
-/// How the journal goes on after the kept leaves, with a new outbox of the sentinel.
+/// Builds the record of a recovery that begins the next history after the kept leaves. The record names an empty outbox
+/// of the sentinel, so a caller that knows the outbox must fill it in.
 pub(super) fn recovery(
     kept: &Governance,
     findings: &FindingsV1,
     acts: &[Signed<RootActV1>],
     last_number: u64,
 ) -> RecoveryV1 {
-    // An earlier run may have noted a record that the kept leaves have replaced since.
+    // Take only the records that revoke or change an enrolled subject. An earlier run of `recover collect` may have
+    // noted a record that is outdated, because a later run has kept more leaves.
     let changes_something = |subject: &&ClientIdentityV1| {
-        let known = kept.enrolled(&subject.subject_id);
-        known.is_some_and(|known| {
+        let enrolled = kept.enrolled(&subject.subject_id);
+        enrolled.is_some_and(|enrolled| {
             let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
-                && (subject.scopes != known.scopes || subject.admission_optional != known.admission_optional);
-            let differs = subject.public_key != known.public_key || has_other_terms;
-            let is_later_change = differs && subject.created_at >= known.created_at;
+                && (subject.scopes != enrolled.scopes || subject.admission_optional != enrolled.admission_optional);
+            let differs = subject.public_key != enrolled.public_key || has_other_terms;
+            let is_later_change = differs && subject.created_at >= enrolled.created_at;
             subject.revoked_at_optional.is_some() || is_later_change
         })
     };

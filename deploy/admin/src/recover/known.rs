@@ -1,4 +1,8 @@
-//! What people know about lost leaves: acts of the root, receipts and revocations.
+//! The options with which people tell `recover collect` what they know about lost leaves: acts of the root, receipts
+//! and revocations. This module checks that knowledge, and adds it to the *findings*, the file from which the recovery
+//! is drafted. It also adds the revocations that verifiers remember.
+//!
+//! The *kept leaves* are the leaves that the new history keeps. All later leaves are lost.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -68,7 +72,7 @@ impl Known {
     /// Verifies the receipts. Returns their events and what they prove.
     ///
     /// # Errors
-    /// [`Failure`] if a file is no receipt, or if no policy accepts it.
+    /// [`Failure`] if a file is not a receipt, or if no policy accepts it.
     pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<(Event, Verified)>, Failure> {
         let read = |path: &PathBuf| read_receipt(path, policies);
         self.receipts.iter().map(read).collect()
@@ -77,7 +81,7 @@ impl Known {
     /// Adds the acts of the root.
     ///
     /// # Errors
-    /// [`Failure`] if a file is no act.
+    /// [`Failure`] if a file is not an act.
     pub(super) fn add_acts(&self, findings: &mut FindingsV1) -> Result<(), Failure> {
         for path in &self.acts {
             findings.add_act(root::read_act(path)?.envelope().clone());
@@ -85,10 +89,12 @@ impl Known {
         Ok(())
     }
 
-    /// Adds what people know. `state` is the state after the leaves that are kept.
+    /// Adds the receipts' events, the revocations and the last keys to the findings. `state` is the state after the
+    /// kept leaves.
     ///
     /// # Errors
-    /// [`Failure`] if the backup does not have a named subject or key, or if nothing shows a named last key.
+    /// [`Failure`] if the backup does not have a named subject or key, or if no receipt or act has a key that
+    /// `--last-key` names.
     pub(super) fn add_to(
         &self,
         findings: &mut FindingsV1,
@@ -98,6 +104,7 @@ impl Known {
     ) -> Result<(), Failure> {
         for (event, proven) in receipts {
             match event {
+                // This leaf is kept, so its receipt adds nothing.
                 _ if proven.index < findings.kept.size => {}
                 Event::SubjectChanged(subject) => findings.add_subject(*subject),
                 Event::HumanKeyChanged(key) if key.revoked_at_optional.is_some() => {
@@ -119,16 +126,16 @@ impl Known {
             findings.add_subject(revoked(governance, &persons, name, now)?);
         }
         for key in &self.revoked_keys {
-            let mut lost = persons.iter().flat_map(|it| &it.human_keys);
-            if !governance.human_keys.contains_key(key) && lost.all(|it| it.id() != *key) {
+            let mut keys_of_lost_acts = persons.iter().flat_map(|it| &it.human_keys);
+            if !governance.human_keys.contains_key(key) && keys_of_lost_acts.all(|it| it.id() != *key) {
                 return Err(unknown("approval key", key));
             }
             findings.add_revoked_key(*key);
         }
         for (name, key) in &self.last_keys {
-            let lost = persons.iter().flat_map(|it| &it.subjects);
-            let mut shown = lost.chain(&findings.subjects);
-            if !shown.any(|it| it.subject_id == *name && it.public_key == *key) {
+            let of_lost_acts = persons.iter().flat_map(|it| &it.subjects);
+            let mut records = of_lost_acts.chain(&findings.subjects);
+            if !records.any(|it| it.subject_id == *name && it.public_key == *key) {
                 let text = format!("no receipt or act of the root shows the key {key} of {name}");
                 return Err(
                     Failure::new(ExitCode::Usage, text).hint("pass the receipt with --receipt, or the act with --act")
@@ -140,15 +147,19 @@ impl Known {
     }
 }
 
-/// The persons of lost acts of the root. The recovery gives their keys back to them.
+/// The persons and keys that the acts in the findings have enrolled. The recovery enrols them again, so they can be
+/// revoked like those of the kept leaves.
 fn lost_persons(findings: &FindingsV1) -> Vec<ReplacedPersonsV1> {
     let acts = findings.signed_acts().into_iter();
     let persons = acts.filter_map(|act| act.record().persons_optional.clone());
     persons.collect()
 }
 
-/// Adds the subjects that verifiers remember as revoked: time and verifier by name. A revocation permits nothing, so
-/// one verifier is enough. Subjects that were enrolled after the backup are lost, and need none.
+/// Adds the subjects that verifiers remember as revoked. `remembered` maps each subject's name to the time of its
+/// revocation and the name of the verifier.
+///
+/// A revocation permits nothing, so the word of one verifier is enough. A subject that was enrolled in the lost leaves
+/// is itself lost, and needs no revocation.
 pub(super) fn add_revocations(
     findings: &mut FindingsV1,
     state: &State,
@@ -164,7 +175,8 @@ pub(super) fn add_revocations(
         subject.is_some_and(|it| it.revoked_at_optional.is_some())
     };
     for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_already_revoked(name)) {
-        // After an earlier recovery, people may have enrolled a lost name again.
+        // After an earlier recovery, people may have enrolled a lost name again. So a revocation does not apply to a
+        // record that was created after it.
         let subject = revoked(governance, &persons, name, *at).ok();
         if let Some(subject) = subject.filter(|it| it.created_at <= *at) {
             reporter.notice(format!("{verifier} remembers that {name} was revoked"));
@@ -173,7 +185,8 @@ pub(super) fn add_revocations(
     }
 }
 
-/// Adds the approval keys that verifiers remember as revoked, if the recovery would put them in force.
+/// Adds the approval keys that verifiers remember as revoked, if the recovery would otherwise put them in force.
+/// `remembered` maps each key to the name of the verifier.
 pub(super) fn add_revoked_keys(
     findings: &mut FindingsV1,
     state: &State,
@@ -194,7 +207,8 @@ pub(super) fn add_revoked_keys(
     }
 }
 
-/// The record of a subject, revoked. `persons` are those of lost acts of the root.
+/// Returns the subject's record, marked as revoked at `now` unless it is already revoked. Searches the kept leaves
+/// first, and then `persons`, who come from lost acts of the root.
 fn revoked(
     governance: &Governance,
     persons: &[ReplacedPersonsV1],
@@ -218,14 +232,14 @@ fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), F
     let bad = |why: &dyn std::fmt::Display| proves_nothing(path, why);
     let receipt = parse_receipt(path)?;
     let event = Event::from_canonical(&receipt.leaf).map_err(|why| bad(&why))?;
-    let mut last = None;
+    let mut last_error = None;
     for policy in policies {
         match verify_for(&receipt, policy, RequiredSigners::Nodes) {
             Ok(proven) => return Ok((event, proven)),
-            Err(why) => last = Some(why),
+            Err(why) => last_error = Some(why),
         }
     }
-    Err(last.map_or_else(|| bad(&"no roster is known"), |why| bad(&why)))
+    Err(last_error.map_or_else(|| bad(&"no roster is known"), |why| bad(&why)))
 }
 
 fn parse_receipt(path: &Path) -> Result<Receipt, Failure> {

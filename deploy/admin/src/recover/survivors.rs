@@ -1,4 +1,4 @@
-//! Asks every party of a lost journal what it still knows.
+//! For `recover collect`: after most nodes are lost, asks every remaining party what it still knows about the journal.
 //!
 //! | party | knows |
 //! |---|---|
@@ -36,9 +36,10 @@ pub(super) struct Answers {
     pub(super) tails: Vec<Tail>,
     /// Signed heads, not verified yet.
     pub(super) heads: Vec<Note>,
-    /// The highest number of a verifier's boot or key.
+    /// The highest boot number or key epoch that any verifier reports.
     pub(super) highest: u64,
-    /// The subjects that a verifier remembers as revoked: time of the last revocation, and name of the verifier.
+    /// The subjects that a verifier remembers as revoked, each with the time of its last revocation and that verifier's
+    /// name.
     pub(super) revoked: BTreeMap<SubjectId, (u64, String)>,
     /// The approval keys that a verifier remembers as revoked, each with the name of that verifier.
     pub(super) revoked_keys: BTreeMap<HumanKeyId, String>,
@@ -46,7 +47,9 @@ pub(super) struct Answers {
     pub(super) outbox: Option<(PublicKey, (OutboxEpoch, Digest))>,
     /// Number of REDs that the sentinel has not closed.
     pub(super) open_reds: usize,
+    /// The names of the parties that have answered.
     pub(super) answered: Vec<String>,
+    /// The names of the parties that have given no usable answer.
     pub(super) silent: Vec<String>,
 }
 
@@ -66,8 +69,10 @@ impl Answers {
         }
     }
 
-    /// Asks each node for its leaves from position `from` on. The backup ends in history `history`. A node of an
-    /// earlier one has only leaves that were given up. So has a restored node that waits for the others.
+    /// Asks each node for its leaves from position `from` on. The backup ends in history `history`.
+    ///
+    /// Two kinds of nodes count as silent, because their further leaves were given up: a node of an earlier history,
+    /// and a restored node that still waits for the other nodes to begin its history.
     ///
     /// # Errors
     /// [`Failure`] if the configuration has an address that cannot be used.
@@ -146,7 +151,8 @@ impl Answers {
     }
 }
 
-/// The leaves of a node in a range of positions. There are fewer if the node lacks one or does not answer in time.
+/// Fetches the leaves of a node in a range of positions. The result ends early if the node lacks a leaf or does not
+/// answer in time.
 async fn leaves_of(client: &Client, node: &str, range: std::ops::Range<u64>) -> Result<Vec<Vec<u8>>, Failure> {
     let mut leaves = Vec::new();
     if range.is_empty() {
@@ -191,7 +197,8 @@ async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxRes
     }
 }
 
-/// Asks until there is an answer, but not after `until`.
+/// Calls `ask`, and retries until it succeeds or the time `until` has passed. The error is the reason of the last
+/// failure.
 async fn answer_of<T, F: Future<Output = Result<Response<T>, Status>>>(
     ask: impl Fn() -> F,
     until: Monotonic,
@@ -209,7 +216,8 @@ async fn answer_of<T, F: Future<Output = Result<Response<T>, Status>>>(
     }
 }
 
-/// The head that a party shows. Empty text means that it has none.
+/// Parses the signed head that a party has sent. `None` if the text is empty, which means that the party has no head,
+/// or if the text is invalid.
 fn parsed_head(reporter: &Reporter, party: &str, text: &str) -> Option<Note> {
     if text.is_empty() {
         return None;

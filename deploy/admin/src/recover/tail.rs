@@ -1,4 +1,8 @@
-//! Leaves after those of a backup, as one survivor has them, and how two survivors are compared.
+//! A *tail* is the leaves that one *survivor* (a surviving node) has beyond a backup. `recover collect` compares the
+//! tails of all survivors, and keeps the best one.
+//!
+//! Leaves that a node has applied are certainly committed. The Raft log of a stopped node may end with further entries,
+//! whose leaves may or may not have been committed.
 //!
 //! ```text
 //!   backup  0 ……… 100
@@ -19,9 +23,10 @@ use redlatch_types::{Canonical, Digest};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tail {
     pub(super) leaves: Vec<Vec<u8>>,
-    /// How many of them were certainly committed.
+    /// How many leaves at the start of `leaves` were certainly committed.
     pub(super) committed: usize,
-    /// Term and index of the last entry in the log from which the remaining leaves come. `None` without a log.
+    /// Term and index of the last entry in the Raft log from which the remaining leaves come. `None` if no log was
+    /// read.
     pub(super) log_end: Option<(u64, u64)>,
 }
 
@@ -51,7 +56,7 @@ impl Tail {
         self.last_recovery().map(|(_, history)| history)
     }
 
-    /// Leaves out the last history that begins in these leaves.
+    /// Drops the last history that begins in these leaves: the leaf of its recovery act, and all leaves after it.
     pub(super) fn leave_history(&mut self) {
         if let Some((act, _)) = self.last_recovery() {
             self.leaves.truncate(act);
@@ -59,8 +64,9 @@ impl Tail {
         }
     }
 
-    /// Chooses the tail that a new leader would have: one with all committed leaves, and of those the one with the
-    /// later log. A later history has replaced an earlier one.
+    /// Chooses which of two tails a newly elected Raft leader would have. A tail with a later history always wins.
+    /// Within one history, the winner is the tail that has all committed leaves, then the tail whose log ends later,
+    /// and then the longer tail.
     ///
     /// # Errors
     /// The index of the first committed leaf in which the two differ.
@@ -84,8 +90,11 @@ impl Tail {
         Ok(Tail { committed, ..chosen })
     }
 
-    /// Decides the leaves again after those of `replay`, and compares them with the heads that others have signed: root
-    /// by size. Returns how many leaves can be kept, and the replay after all that were taken.
+    /// Continues `replay` with these leaves, which checks each leaf against the journal's rules. Also compares the
+    /// leaves with `heads`, which maps the size of each signed head to its root. Stops at the first bad leaf.
+    ///
+    /// Returns how many leaves can be kept, and the replay. The kept leaves end where a Raft entry can end, so the
+    /// replay may have taken more leaves than can be kept.
     ///
     /// # Errors
     /// [`Failure`] if a committed leaf is bad.
@@ -107,6 +116,7 @@ impl Tail {
                     "the witnesses have signed another journal here".to_owned()
                 }
             };
+            // A bad leaf is a contradiction if it was committed. Otherwise it only ends the usable leaves.
             if count <= self.committed {
                 return Err(contradiction(position, &why));
             }

@@ -1,6 +1,9 @@
-//! Builds that an act of the root adds to those that the sentinel or the actuator may run, and repositories that it
-//! adds to the sentinel's rules. The act carries the text before and after, so that the journal can see that it drops no
-//! build and changes no other rule. Such an act stops nothing.
+//! The options of `root draft` that only add something: a build that the sentinel or the actuator may run, or a
+//! repository in the sentinel's policy. An act with only such *additions* stops nothing.
+//!
+//! The roster *pins* each list of builds and each policy, which means that it holds only the digest of that text. So
+//! the act carries the whole text before and after the addition. The journal can then check that the act drops no build
+//! and changes no other rule.
 
 use std::path::{Path, PathBuf};
 
@@ -74,7 +77,7 @@ impl Build {
     }
 }
 
-/// What the roster pins in addition.
+/// The kind of pinned text that an addition extends.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Pin {
     /// A longer list of builds.
@@ -91,7 +94,8 @@ pub(super) struct Addition {
 }
 
 impl Addition {
-    /// Writes a new list of builds beside the one in force. The file of a policy exists already.
+    /// Writes a new list of builds beside the one in force. Writes nothing for a policy, because the user has supplied
+    /// that file.
     pub(super) fn store(&self) -> Result<(), Failure> {
         if self.pin == Pin::Builds {
             file::replace_file(&self.file, &self.added.later.0, Access::Public)?;
@@ -109,7 +113,8 @@ impl Additions {
     /// The longer lists and the new policy. Empty if nothing is added.
     ///
     /// # Errors
-    /// [`Failure`] if a file cannot be read, is not the one in force, or if a new one does not only add to it.
+    /// [`Failure`] if a file cannot be read, is not the one in force, or if the new text does more than add to the text
+    /// in force.
     pub(super) fn read(&self, roster: &RosterV1) -> Result<Vec<Addition>, Failure> {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
@@ -146,6 +151,7 @@ fn read_pinned(path: &Path, pinned: Digest, what: &str) -> Result<Bytes, Failure
     Ok(Bytes(text))
 }
 
+/// The addition that leads from the pinned policy in the file `earlier` to the policy in the file `later`.
 fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Addition, Failure> {
     let pinned = party.latest_policy();
     if pinned == any_policy() {
@@ -169,6 +175,7 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
     Ok(Addition { pin: Pin::Policy, added, file: later.to_owned() })
 }
 
+/// The addition that extends the pinned list of builds in the file `path` with the builds in `new`.
 fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Addition, Failure> {
     let name = &party.name;
     let shown = path.display();

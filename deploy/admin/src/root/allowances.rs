@@ -1,4 +1,5 @@
-//! `--allow` and `--forbid`: the part of an act that changes the root's allowances.
+//! The options `--allow` and `--forbid` of `redlatch root draft`. They change *allowances*: the permissions in the
+//! kernel that only an act of the root can give or remove.
 
 use clap::Args;
 use redlatch_client::Failure;
@@ -24,7 +25,8 @@ impl Allowances {
         self.allow.is_empty() && self.forbid.is_empty()
     }
 
-    /// Refuses, before the visit to the root, an act that too few persons could reset.
+    /// Refuses to forbid served passkeys if too few persons could then approve the reset after the act. The early check
+    /// saves a wasted trip to the root's machine.
     pub(super) fn check_passkeys(&self, keys: &[HumanKeyV1], approvals: u64) -> Result<(), Failure> {
         let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at_optional.is_none()).cloned());
         if self.forbid.contains(&Allowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
@@ -34,7 +36,8 @@ impl Allowances {
         Ok(())
     }
 
-    /// Changes the kernel. The act freezes everything, so each named allowance must really change.
+    /// Sets the named allowances in the kernel. Refuses an allowance that would not change, because the act would then
+    /// freeze everything for nothing.
     pub(super) fn apply(&self, kernel: &mut SafetyKernelV1) -> Result<(), Failure> {
         if self.forbid.contains(&Allowance::AgentsAlone) && !kernel.is_one_server() {
             return Err(Failure::usage("on separate servers, persons choose whether agents act alone")

@@ -1,4 +1,8 @@
-//! The draft of a root act: the changes to the current settings, and the file that takes them to the root's machine.
+//! The draft of an act of the root, for `root draft` and `recover draft`.
+//!
+//! `Changes` holds the command's options, and applies them to the kernel and roster in force. The result is a complete,
+//! unsigned act. `Draft` is the file that carries this act to the root's offline machine. *Additions* are builds or
+//! repositories that an act adds without changing anything else.
 
 use std::path::{Path, PathBuf};
 
@@ -102,7 +106,8 @@ fn boot_policy(text: &str) -> Result<BootPolicy, String> {
     }
 }
 
-/// Refuses a new boot policy that some builds would ignore, or that would refuse every build.
+/// Checks a change of the boot policy from `alarm` to `refuse`. Fails if builds of this feature level would ignore the
+/// policy, or if a missing list of builds would make it refuse every build.
 fn check_boot_policy(in_force: &InForce, next: &SafetyKernelV1) -> Result<(), Failure> {
     if BootPolicy::of(next) == BootPolicy::Alarm || BootPolicy::of(&in_force.kernel) == BootPolicy::Refuse {
         return Ok(());
@@ -119,6 +124,7 @@ fn check_boot_policy(in_force: &InForce, next: &SafetyKernelV1) -> Result<(), Fa
     Ok(())
 }
 
+/// Parses `NAME=HEX`: the name of a verifier, and a digest.
 fn named(text: &str) -> Result<(VerifierId, Digest), String> {
     let (name, digest) = text.split_once('=').ok_or("expected NAME=HEX")?;
     let name = name.parse().map_err(|_| "invalid verifier name".to_owned())?;
@@ -156,7 +162,8 @@ impl Changes {
         Ok(act)
     }
 
-    /// Builds the act for a recovery or a replacement, which may change nothing else. The caller adds that part.
+    /// Builds the basis of an act to which the caller adds a recovery, a replacement or allowances. That part is a
+    /// change in itself, so it is no error if these options change nothing.
     ///
     /// # Errors
     /// As from [`Changes::act`]. Also if the act adds builds or repositories.
@@ -166,10 +173,11 @@ impl Changes {
             return Err(Failure::usage(text)
                 .hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy"));
         }
-        Ok(self.without_additions(in_force, now)?.0)
+        let (act, _changes_nothing) = self.without_additions(in_force, now)?;
+        Ok(act)
     }
 
-    /// The act with everything but the additions, and whether it changes nothing.
+    /// Returns the act with all changes except the additions, and `true` if that act changes nothing.
     fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootActV1, bool), Failure> {
         let reason = Text::new(&self.reason).map_err(|it| Failure::usage(format!("--reason: {it}")))?;
         if reason.as_str().trim().is_empty() {
@@ -198,7 +206,7 @@ impl Changes {
             previous_kernel_digest: in_force.kernel.digest(),
             kernel,
             roster,
-            // A sentinel without any RED has an empty chain.
+            // A sentinel that has never raised a RED has an empty outbox, whose root is zero.
             old_outbox_root_optional: replaces_sentinel.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
             reason,
             persons_optional: persons,
@@ -209,8 +217,8 @@ impl Changes {
         Ok((act, changes_nothing))
     }
 
-    /// The act that only adds builds or repositories. Below the feature level of such acts, the new texts replace the
-    /// old pins, and the act freezes everything.
+    /// Builds the act that only adds builds or repositories. A journal below `APPROVAL_LEVEL` does not know such acts.
+    /// There, an ordinary act pins the new texts in place of the old ones, and freezes everything.
     fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootActV1, Failure> {
         let mut added_builds = Vec::new();
         let mut added_policies = Vec::new();
@@ -257,7 +265,7 @@ impl Changes {
         })
     }
 
-    /// The persons after the act. `None` if the act changes no person.
+    /// The new approval keys and client records of persons. `None` if the act changes no person.
     fn persons(&self, in_force: &InForce, now: u64) -> Result<Option<ReplacedPersonsV1>, Failure> {
         let mut human_keys = Vec::new();
         for it in &self.person_keys {
@@ -274,6 +282,7 @@ impl Changes {
         Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 { subjects, human_keys }))
     }
 
+    /// The next roster, with the keys and digests that the options name.
     fn roster(&self, current: &RosterV1) -> Result<RosterV1, Failure> {
         let mut next = current.clone();
         next.roster_epoch = current.roster_epoch.next();
@@ -328,7 +337,7 @@ impl Changes {
 /// How to get a key for `--person-key`.
 const NEW_KEY: &str = "create a key for each person: redlatch authenticator --person NAME --out FILE";
 
-/// Reads the record of a new key. The journal accepts no key a second time.
+/// Reads the record of a new approval key. Refuses a known key, because the journal never accepts a key a second time.
 fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
     let key = key_record(path)?;
     let mut known = in_force.human_keys.iter();
@@ -368,7 +377,7 @@ fn verifier<'a>(
 pub(crate) struct Draft {
     pub scope: Scope,
     pub(crate) act: RootActV1,
-    /// For the new hosts, if the act replaces parties.
+    /// What the new hosts need for their installation. `None` unless the draft was made for replacing parties.
     pub(crate) setup: Option<HostSetupV1>,
 }
 
@@ -380,7 +389,7 @@ struct DraftFile {
     organism_epoch: String,
     /// The act's canonical bytes, hexadecimal.
     act: String,
-    /// The same for the setup of new hosts.
+    /// The canonical bytes of the new hosts' setup, hexadecimal.
     setup: Option<String>,
 }
 
@@ -411,13 +420,13 @@ impl Draft {
     }
 
     fn parse(text: &str) -> Result<Draft, String> {
-        let carried: DraftFile = toml::from_str(text).map_err(|error| error.to_string())?;
-        let act = hex::decode(&carried.act).map_err(|error| format!("act: {error}"))?;
-        let organism = carried.organism.parse();
-        let epoch = carried.organism_epoch.parse();
+        let draft_file: DraftFile = toml::from_str(text).map_err(|error| error.to_string())?;
+        let act = hex::decode(&draft_file.act).map_err(|error| format!("act: {error}"))?;
+        let organism = draft_file.organism.parse();
+        let epoch = draft_file.organism_epoch.parse();
         let setup = |digits: String| HostSetupV1::from_canonical(&hex::decode(digits).ok()?).ok();
         Ok(Draft {
-            setup: carried.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
+            setup: draft_file.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
             scope: Scope {
                 organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
                 organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,

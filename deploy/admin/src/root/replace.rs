@@ -1,4 +1,9 @@
-//! `--replace`: the part of an act that gives the seats of lost parties to new keys.
+//! The option `--replace` of `root draft` and `recover draft`: the part of an act that replaces lost parties.
+//!
+//! A *seat* is the place of a node, a verifier, the sentinel or the actuator in the roster. A *successor* is a new
+//! party that takes over a seat, under the old name and with new keys. The roster *pins* the list of builds and the
+//! policy of sentinel and actuator by their digests, so a successor also needs those *pinned texts* in full. *Growth*
+//! is the move from one server to separate servers.
 
 mod growth;
 
@@ -23,7 +28,8 @@ use crate::found::configs::port;
 use crate::found::enrolment::{self, Enrolment, PartyRole};
 use crate::found::{certificates, contacts, genesis};
 
-/// 9999-12-31. Another act would freeze everything, so the root's admissions never need a renewal. Certificates do.
+/// 9999-12-31, the end of a successor's admission. Renewing the admission would take another act, which freezes
+/// everything, so the admission never ends. The successor's certificate does need renewals.
 const NO_END: u64 = 253_402_300_799_000;
 
 /// The parties that an act replaces.
@@ -48,7 +54,7 @@ pub struct Replacements {
 #[derive(Default)]
 pub(crate) struct Successors {
     pub(crate) parties: Vec<Enrolment>,
-    /// Texts that the roster may pin.
+    /// All known lists of builds and policies. The pinned texts are searched among them.
     texts: Vec<Bytes>,
     /// The highest number that a node has had.
     last_node: u64,
@@ -83,6 +89,8 @@ impl Successors {
         Ok(Successors { parties, ..Successors::default() })
     }
 
+    /// Adds the texts in one file. A founding bundle supplies the lists of builds and the sentinel's policy. Any other
+    /// file is itself such a text.
     fn learn_file(&mut self, bytes: Vec<u8>) -> Result<(), Failure> {
         let Ok(envelope) = Envelope::from_canonical(&bytes) else {
             self.texts.push(Bytes(bytes));
@@ -95,6 +103,7 @@ impl Successors {
         Ok(())
     }
 
+    /// Notes the highest node number in all rosters, and the texts in the acts that have changed the roster.
     pub(crate) fn learn_rosters(&mut self, rosters: &RosterChain) {
         self.last_node = rosters.all_nodes().map(|it| it.node_id.0).fold(self.last_node, u64::max);
         for link in rosters.links() {
@@ -104,7 +113,8 @@ impl Successors {
         }
     }
 
-    /// An act that adds builds or repositories contains the whole new text.
+    /// Adds the texts in this act, and in the earlier acts that a recovery contains. An act that adds builds or
+    /// repositories contains the whole new text.
     pub(crate) fn learn_act(&mut self, envelope: &Envelope) {
         let Ok(signed) = envelope.open::<RootActV1>() else {
             return;
@@ -116,7 +126,8 @@ impl Successors {
         }
     }
 
-    /// Gives each party its seat, and names all changes since the roster `before`. The act's roster is complete then.
+    /// Puts each successor into the act's roster. Then adds the act's statement of all replacements since `before`,
+    /// which is the roster at the head `kept`. The act's roster must not change afterwards.
     ///
     /// # Errors
     /// [`Failure`] if the feature level is too low, or if an enrolment fits no seat.
@@ -139,8 +150,8 @@ impl Successors {
         }
         self.name_domains(act)?;
         let roster = &mut act.roster;
-        let mut sentinel = None;
-        let mut actuator = None;
+        let mut sentinel_admission = None;
+        let mut actuator_admission = None;
         let parties = Vec::from_iter(self.parties.iter().filter(|it| !is_seated(it, roster)));
         for party in parties {
             check_keys_are_new(party, roster)?;
@@ -153,22 +164,23 @@ impl Successors {
                 PartyRole::Verifier => seat_verifier(roster, party)?,
                 PartyRole::Sentinel if roster.sentinel.name.as_str() == party.name => {
                     roster.sentinel.key = genesis::key(party, "signing")?;
-                    sentinel = Some(admission(party, port::SENTINEL, None)?);
+                    sentinel_admission = Some(admission(party, port::SENTINEL, None)?);
                 }
                 PartyRole::Actuator if roster.actuator.name.as_str() == party.name => {
                     roster.actuator.key = genesis::key(party, "signing")?;
-                    actuator = Some(admission(party, port::HOLD_LINE, Some(port::RED_LINE))?);
+                    actuator_admission = Some(admission(party, port::HOLD_LINE, Some(port::RED_LINE))?);
                 }
                 _ => return Err(no_seat(party)),
             }
         }
         act.kernel.sentinel_identity_binary_policy_digest = roster.sentinel.pin_digest();
         act.kernel.safety_actuator_identity_binary_policy_digest = roster.actuator.pin_digest();
-        act.name_replacement(before, kept, sentinel, actuator);
+        act.name_replacement(before, kept, sentinel_admission, actuator_admission);
         Ok(())
     }
 
-    /// Gives each verifier its failure domain after the growth. No other replacement changes a domain.
+    /// In a growth, sets each verifier's failure domain: a successor gets the domain of its enrolment, and a verifier
+    /// that stays gets that of the first server. No other replacement changes a domain.
     fn name_domains(&self, act: &mut RootActV1) -> Result<(), Failure> {
         let Some(first_domain) = &self.growth else {
             return Ok(());
@@ -184,7 +196,7 @@ impl Successors {
         Ok(())
     }
 
-    /// What the new hosts need beside the act with this roster.
+    /// Collects what the new hosts need for their installation, besides the act. `roster` is the act's roster.
     pub(crate) fn setup(&self, client: &Client, rules: &InForce, roster: &RosterV1) -> Result<HostSetupV1, Failure> {
         let config = client.config();
         let has_left = |name: &str| {
@@ -204,7 +216,8 @@ impl Successors {
         })
     }
 
-    /// Also refuses a sentinel or an actuator that could not start, so that one visit to the root is enough.
+    /// Returns the pinned texts that the successors need. Refuses a new sentinel or actuator whose build is not pinned:
+    /// it could not start, and a second act would be needed.
     fn pinned_texts(&self, roster: &RosterV1) -> Result<Vec<Bytes>, Failure> {
         let mut texts = Vec::new();
         for party in &self.parties {
@@ -223,7 +236,8 @@ impl Successors {
         Ok(texts)
     }
 
-    /// The surviving seats that would never learn of the act, because they know the key of no node after it.
+    /// The surviving parties that would never learn of the act. They learn of it only from a node whose key they know.
+    /// So the list is empty unless the act replaces every node.
     pub(crate) fn cut_off(&self, roster: &RosterV1) -> Vec<String> {
         let survives = |party: &String| self.parties.iter().all(|it| it.party() != *party);
         if roster.nodes.iter().any(|it| survives(&format!("node/{}", it.name))) {
@@ -234,8 +248,8 @@ impl Successors {
         verifiers.chain(stop_path).filter(survives).collect()
     }
 
-    /// Names each new node and verifier whose build is refused after this act. An earlier change of the roster would
-    /// void the draft.
+    /// Returns a warning for each new node and verifier whose build the boot policy will refuse. The warning says to
+    /// list the build only after the act, because a change of the roster before the act would void the draft.
     pub(crate) fn refused_builds(&self, act: &RootActV1) -> Vec<String> {
         let warnings = self.parties.iter().filter_map(|it| it.refused_build_warning(&act.kernel, &act.roster.builds));
         warnings.map(|it| format!("{it} after this act is in force and persons have reset")).collect()
@@ -246,7 +260,8 @@ impl Successors {
     }
 }
 
-/// An old key on an empty disk could sign twice.
+/// Refuses an enrolment with a key that is in the roster. The successor starts with an empty disk, so it would not
+/// remember what that key has signed, and could sign twice.
 fn check_keys_are_new(party: &Enrolment, roster: &RosterV1) -> Result<(), Failure> {
     let nodes = roster.nodes.iter().flat_map(|it| [it.log_key, it.cosigner_key, it.record_key]);
     let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
@@ -263,7 +278,7 @@ fn seat_node(roster: &mut RosterV1, party: &Enrolment, number: u64) -> Result<()
     let old = roster.nodes.remove(position);
     let admission = admission(party, port::NODE_CLIENTS, Some(port::NODE_PEERS))?;
     roster.nodes.push(RosterNode { admission_optional: Some(Box::new(admission)), ..genesis::node(party, number)? });
-    // No joining node can replace the old one any more.
+    // A joining node may have been meant to replace the old node. Clear that note, because the old node is gone.
     for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
         joining.replaces_optional.take_if(|it| *it == old.node_id);
     }
@@ -284,6 +299,8 @@ fn seat_verifier(roster: &mut RosterV1, party: &Enrolment) -> Result<(), Failure
     Ok(())
 }
 
+/// The roster's record of a successor's TLS key and addresses. `peer_port` is the second port of a node or the
+/// actuator.
 fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<AdmissionV1, Failure> {
     let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
     Ok(AdmissionV1 {

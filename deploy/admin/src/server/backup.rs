@@ -1,4 +1,8 @@
-//! `redlatch server backup`: the journal, and an encrypted archive of all else that a new server needs.
+//! `redlatch server backup`: saves the journal, and an archive of the keys and settings that a new server needs. The
+//! archive is encrypted with the *backup key*, which a restore derives from the root key.
+//!
+//! Both go into a folder on this server. The *backup command*, a shell command that the administrator has configured,
+//! then copies that folder to another place.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -21,11 +25,11 @@ pub(super) const ARCHIVE: &str = "server.sealed";
 /// Saves and verifies the journal, and runs the server's backup command.
 ///
 /// # Errors
-/// [`Failure`] if a step fails. `status` then goes on counting the age of the last copy.
+/// [`Failure`] if a step fails. `redlatch status` then still shows the age of the last successful copy.
 pub async fn back_up(reporter: &Reporter) -> Result<(), Failure> {
     let _lock = host::enter()?;
-    // After a night without power, the timer fires while the nodes start.
     let settings = ServerSettings::read_existing()?;
+    // Wait for the nodes. If the server was off at the time of the backup, the timer fires while they are starting.
     host::retry(async || host::operator().await?.in_force().await).await?;
     save(&settings, reporter).await
 }
@@ -40,7 +44,7 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
         owner.store(&folder.join(ARCHIVE), &encrypted_archive(&kernel.pinned_external_root_key)?)?;
     }
     let Some(command) = settings.backup_command.as_ref().filter(|it| !it.is_empty()) else {
-        // A grown organism refuses `server found`.
+        // An organism that has moved to separate servers refuses `server found`, so it needs other advice.
         let repair = if kernel.is_one_server() {
             "run redlatch server found --backup-command".to_owned()
         } else {
@@ -55,14 +59,16 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
     Ok(())
 }
 
-/// Runs the backup command. Only after its success does `copied` get the backup's signed head.
+/// Runs the backup command on `folder`. If the command succeeds, puts the backup's signed head into the folder
+/// `copied`, as the record of the last successful copy.
 pub(super) fn copy(command: &str, folder: &Path, copied: &Path) -> Result<(), Failure> {
     let mut shell = Command::new("bash");
     shell.args(["-o", "pipefail", "-ec", command, "bash"]).arg(folder).current_dir("/").stdin(Stdio::null());
     host::run_visibly("the backup command", &mut shell)?;
     std::fs::create_dir_all(copied).map_err(FileError::io("create", copied))?;
     for name in ["genesis", "rosters", "checkpoint"] {
-        // The copy is public, so root follows no link of the folder's owner.
+        // Copy only regular files. The copy is public, so root must not follow a symbolic link that the folder's owner
+        // has put there.
         if folder.join(name).symlink_metadata().is_ok_and(|it| it.is_file()) {
             file::replace_file(&copied.join(name), &file::read_file(&folder.join(name))?, Access::Public)?;
         }
@@ -74,12 +80,14 @@ fn encrypted_archive(root: &PublicKey) -> Result<Vec<u8>, Failure> {
     let key = file::read_private(&root_key::backup_key_file(root))
         .map_err(|it| Failure::from(it).hint("run redlatch server found, which asks for the present root key"))?;
     let encrypted = keys::backup::encrypt(&key, &archive(Path::new("/"))?, &mut world::rng());
+    // A restore could not read a larger file.
     let readable = encrypted.filter(|it| it.len() as u64 <= file::FILE_BYTES_MAX);
     readable
         .ok_or_else(|| Failure::new(ExitCode::Error, format!("the backup key is damaged, or {PARTIES} is too large")))
 }
 
-/// The settings and keys below `top`, without the forge's tokens and the parties that a restore replaces.
+/// A tar archive of the settings and keys. It leaves out the forge's tokens, and the parties that a restore replaces.
+/// `top` is the top of the file system.
 pub(super) fn archive(top: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
     let mut tar = Command::new("tar");
     tar.arg("--create").arg("--directory").arg(top).args(["--exclude", "git.token*", "--exclude", TOKEN]);
@@ -95,7 +103,8 @@ pub(super) fn archive(top: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
     Ok(bytes)
 }
 
-/// Keeps the backup of a removed organism, which a new journal would not continue.
+/// Renames the backup folder, if it exists. This keeps the backup of a removed organism, and frees the folder for a new
+/// organism, whose journal would not continue that backup.
 pub(super) fn set_aside() -> Result<(), Failure> {
     if !Path::new(BACKUP).exists() {
         return Ok(());

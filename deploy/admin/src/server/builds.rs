@@ -1,4 +1,7 @@
-//! Asks persons to list the installed programs, if the boot policy would refuse them.
+//! Gets the installed programs approved, when `server found` runs again after an upgrade, and in `server restore`.
+//!
+//! The roster lists the approved *builds*, by the digests of their executables. If the boot policy would refuse the
+//! installed programs, this module proposes to add their builds to those lists, and waits for persons to approve.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +23,8 @@ use crate::services::binary;
 const WAYS_OUT: &str = "the boot policy refuses the installed programs until persons approve them. End any stop, and \
                         repeat this command; or install the previous packages";
 
-/// Lists the new builds while the old processes still run, so that landings go on while persons decide. An organism
-/// that does not work may need the restart first.
+/// Gets the new builds approved while the old processes still run, so that landings go on while persons decide. Does
+/// nothing unless the organism is green, because an organism that does not work may need the restart first.
 pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let green_rules = async {
         let client = host::operator().await?;
@@ -38,22 +41,26 @@ pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Re
     ask_persons(lists, settings, reporter).await
 }
 
-/// Lists the builds of the restarted processes. Refused nodes and verifiers still carry this change.
+/// Gets the installed builds approved after the restart. Nodes and verifiers process this change even while the boot
+/// policy refuses their builds.
 pub(super) async fn list_installed(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let rules = host::retry(async || host::operator().await?.in_force().await).await?;
     let Some(lists) = longer_lists(&rules, installed)? else {
         return Ok(());
     };
+    // Wait only for the nodes and the stop path. Every other problem counts as expected.
     host::await_health(|_| true).await?;
     ask_persons(lists, settings, reporter).await
 }
 
+/// The digest of an installed program's executable.
 fn installed(program: &str) -> Result<Digest, Failure> {
     Ok(file::digest_file(&binary(program)?)?)
 }
 
-/// The roster's lists with the installed builds. `None` if the boot policy refuses none of these builds. The earlier
-/// builds stay, so the administrator can go back.
+/// Returns the roster's lists of builds, extended by the installed builds. `None` if the boot policy already accepts
+/// all installed builds. The earlier builds stay in the lists, so the administrator can go back to the previous
+/// packages.
 pub(super) fn longer_lists(
     rules: &InForce,
     installed: impl Fn(&str) -> Result<Digest, Failure>,
@@ -67,7 +74,8 @@ pub(super) fn longer_lists(
         Ok(Vec::from_iter(builds))
     };
     let listed = &rules.roster.builds;
-    // A first list of services could refuse those on other hosts.
+    // An empty list of services allows every build. Keep it empty, because a first entry could refuse the services on
+    // other hosts.
     let services: &[&str] = if listed.services.is_empty() { &[] } else { &["redlatch", "redlatch-runner"] };
     let lists = BuildsV1 {
         nodes: longer(&listed.nodes, &["redlatch-node"])?,

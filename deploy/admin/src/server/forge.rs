@@ -1,4 +1,8 @@
-//! The repository on its forge: the tokens, its first rules, and its protection.
+//! The steps of `redlatch server` that deal with the repository on its forge: asking for tokens, deriving the first
+//! rules from the repository's files, and protecting the repository.
+//!
+//! There are two tokens. The token of the relay's own forge account is stored on this server. The token of the
+//! repository's administrator sets up or removes the protection, and is never written to a disk.
 
 use std::io::Write;
 use std::path::Path;
@@ -28,6 +32,7 @@ use crate::found::{Install, PartyRole};
 use crate::invite::CONSOLE_FOLDER;
 use crate::services::{FORGE_FILE, binary};
 
+/// The owners of the two tokens, as `ask_token` names them in its question.
 pub(super) const RELAY: &str = "the relay's account";
 pub(super) const ADMINISTRATOR: &str = "the repository's administrator";
 
@@ -45,10 +50,12 @@ pub(super) fn store_token(token: &str) -> Result<(), Failure> {
 
 /// Replaces the token of each git gate that is connected to this forge.
 pub(super) fn give_token_to_gates(settings: &ServerSettings, token: &str) -> Result<(), Failure> {
-    // A git gate on another forge must not send this token there.
+    // Skip the git gates of other forges, which would send this token to the wrong server. `forge_url` is the opening
+    // quote, scheme and host of this forge's URL, as they appear in a gate's configuration.
     let forge_url = format!("\"{}/", Vec::from_iter(settings.url().split('/').take(3)).join("/"));
     for folder in host::entries(PARTIES) {
         let config = std::fs::read_to_string(folder.join(FORGE_FILE)).unwrap_or_default();
+        // A relay's token alternates between two files. Replace the file that the configuration names.
         for path in ["git.token", "git.token.2"].map(|it| folder.join(it)) {
             if config.contains(&forge_url) && config.contains(&format!("\"{}\"", path.display())) {
                 relay()?.store(&path, token.as_bytes())?;
@@ -63,13 +70,14 @@ pub(super) fn fetch(settings: &ServerSettings, token: &str) -> Result<TempDir, F
     fetch_with(settings, token, "--depth=1")
 }
 
-/// Clones the repository into the subfolder `clone`, with this option of git.
+/// Clones the repository into the subfolder `clone` of a new temporary folder, and returns the temporary folder.
+/// `option` is one more option for `git clone`.
 pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -> Result<TempDir, Failure> {
     let folder = tempfile::tempdir().map_err(FileError::io("create a folder in", Path::new("/tmp")))?;
     let clone = folder.path().join("clone");
     file::create_private_folder(&clone)?;
     let login = BASE64_STANDARD.encode(format!("x-access-token:{token}"));
-    // Other accounts can read a command line, but no environment.
+    // The token goes into the environment, because other accounts could read it on a command line.
     let mut git = Git::in_folder(&clone)
         .for_remote()
         .with("GIT_CONFIG_COUNT", "1")
@@ -88,7 +96,8 @@ pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -
     Ok(folder)
 }
 
-/// The check of the project in this clone, and what its runners need.
+/// Returns the project's first check, and the sandbox settings that runners need for it. Commands that the settings
+/// leave open are guessed from the files in the clone.
 pub(super) fn first_check(settings: &ServerSettings, clone: &Path) -> Result<(Check, Sandbox), Failure> {
     let survey = Survey::of(&clone.to_string_lossy());
     let (command, setup) = survey.usual_commands();
@@ -110,7 +119,7 @@ pub(super) fn first_check(settings: &ServerSettings, clone: &Path) -> Result<(Ch
     Ok((check, sandbox))
 }
 
-/// The rules of the genesis, so that the founding needs no approval.
+/// The repository's first rules. They go into the genesis, so persons need not approve them after the founding.
 pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) -> Result<RepositoryRules, Failure> {
     let check = check.with_options(CheckOptions::new(TestProtection::Report, None)).with_defaults(TEAM_LEVEL);
     let protection = Protection { repository: settings.realm(), refs, submodules: false };
@@ -129,7 +138,8 @@ pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) 
 /// Protects the repository, and installs its git gate.
 pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &Reporter) -> Result<(), Failure> {
     let token = in_memory(admin_token)?;
-    // `install` would copy a file of root to /tmp, which can be a disk. No relay runs now.
+    // Give the token's file to the relay's account. If it belonged to root, `install` would copy it to /tmp, which can
+    // be on a disk. No relay is running at this point, so none can read the token.
     relay()?.take(token.path())?;
     let files = [
         ("token-file", own_file(TOKEN)),
@@ -146,7 +156,8 @@ pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &R
     parties::install(&request, reporter)
 }
 
-/// Gives the repository of the git gate in this folder back.
+/// Runs `redlatch gate disconnect` for the git gate in `folder`, which removes redlatch's protection from its
+/// repository.
 pub(super) fn disconnect(folder: &Path, admin_token: &str) -> Result<(), Failure> {
     let relay = relay()?;
     let token = in_memory(admin_token)?;
@@ -164,16 +175,18 @@ pub(super) fn console() -> Result<Account, Failure> {
     host::account("redlatch-console", CONSOLE_FOLDER)
 }
 
+/// Writes the token to a temporary file in `/run`, which is in memory and not on a disk.
 fn in_memory(token: &str) -> Result<NamedTempFile, FileError> {
     let written = NamedTempFile::new_in("/run").and_then(|mut it| it.write_all(token.as_bytes()).map(|()| it));
     written.map_err(FileError::io("write a file in", Path::new("/run")))
 }
 
-/// Lets the console fetch the changes that it shows.
+/// Gives the console's account a git login with the relay's token, so that the console can fetch the changes that it
+/// shows.
 pub(super) fn log_in_console(settings: &ServerSettings) -> Result<(), Failure> {
     let account = console()?;
     let folder = Path::new(PARTIES).join("console");
-    let give = |name: &str, bytes: &[u8]| {
+    let write_for_console = |name: &str, bytes: &[u8]| {
         let path = folder.join(name);
         file::replace_file(&path, bytes, Access::Private)?;
         account.take(&path).map(|()| path)
@@ -181,9 +194,11 @@ pub(super) fn log_in_console(settings: &ServerSettings) -> Result<(), Failure> {
     let authority = file::read_if_exists(&own_file(FORGE_AUTHORITY))?;
     let login = GitHost {
         prefix: settings.url().to_owned(),
-        token_file: give("git.token", &file::read_private(&own_file(TOKEN))?)?,
-        authority: authority.map(|it| give("git-ca.pem", &it)).transpose()?.unwrap_or_default(),
+        token_file: write_for_console("git.token", &file::read_private(&own_file(TOKEN))?)?,
+        authority: authority.map(|it| write_for_console("git-ca.pem", &it)).transpose()?.unwrap_or_default(),
         ..GitHost::default()
     };
-    account.include_in_git(&give("gitconfig", git_settings(&login, PartyRole::Operator).as_bytes())?).map(drop)
+    account
+        .include_in_git(&write_for_console("gitconfig", git_settings(&login, PartyRole::Operator).as_bytes())?)
+        .map(drop)
 }

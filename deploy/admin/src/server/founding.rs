@@ -1,4 +1,7 @@
 //! `redlatch server found`: founds the organism, continues an interrupted founding, or repairs and restarts the server.
+//!
+//! The command finds out which steps are already done. The organism is *signed* once the root has signed its bundle,
+//! it has *begun* once its journal exists, and it is *connected* once the relay protects the repository on the forge.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +24,8 @@ use crate::found::{Agree, BootChoice, PartyRole, Start, agree, start};
 use crate::invite::{self, CONSOLE_FOLDER};
 use crate::services::FORGE_FILE;
 
-/// Exists once the journal has begun. A server that has lost its data must not begin a second journal.
+/// This file exists once the journal has begun. It keeps a server that has lost its data from beginning a second
+/// journal.
 const BEGUN: &str = "begun";
 
 /// Options of `redlatch server found`.
@@ -37,7 +41,7 @@ pub struct FoundServer {
     new_tokens: bool,
 }
 
-/// Does what is missing until this server runs its organism.
+/// Takes each step of the founding that is still missing, until this server runs its organism.
 ///
 /// # Errors
 /// [`Failure`] of the first step that fails. A repeat continues there.
@@ -47,7 +51,7 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
     if !is_signed {
         dialogue.check_hand_out()?;
     }
-    let settings = remember(request, is_signed).await?;
+    let settings = check_and_store_settings(request, is_signed).await?;
     let is_connected = is_signed && parties::gate(&settings).folder.join(FORGE_FILE).exists();
     let must_connect = request.new_tokens || !is_connected;
     let admin_token = must_connect.then(|| ask_tokens(&settings, is_connected, dialogue)).transpose()?;
@@ -71,13 +75,15 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
         Box::pin(begin(&settings)).await?;
     }
     let rules = host::retry(async || host::operator().await?.in_force().await).await?;
-    let connected = admin_token.map_or(Ok(()), |it| forge::connect(&settings, &it, reporter));
-    // A wrong token must not leave a working server without its services.
-    if connected.is_ok() || is_connected {
+    let connect_result = admin_token.map_or(Ok(()), |it| forge::connect(&settings, &it, reporter));
+    // If the repository was already connected, start the services even if connecting again has failed. A wrong new
+    // token must not leave a working server without its services.
+    if connect_result.is_ok() || is_connected {
         units::start_services(&settings).await?;
     }
-    connected?;
+    connect_result?;
     Box::pin(builds::list_installed(&settings, reporter)).await?;
+    // If an act has replaced the root key, backups need a backup key that is derived from the new root key.
     let root = rules.kernel.pinned_external_root_key;
     if !root_key::backup_key_file(&root).exists() {
         let key = root_key::ask(dialogue, reporter)?;
@@ -89,8 +95,8 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
     Box::pin(finish(&settings, reporter)).await
 }
 
-/// Checks server and options, and stores the options for a repeat.
-async fn remember(request: &FoundServer, is_signed: bool) -> Result<ServerSettings, Failure> {
+/// Checks the server and the options. Merges the options into the stored settings, and stores and returns the result.
+async fn check_and_store_settings(request: &FoundServer, is_signed: bool) -> Result<ServerSettings, Failure> {
     if Path::new(RESTORING).exists() {
         return Err(Failure::new(ExitCode::Refused, "a restore is unfinished").hint("repeat redlatch server restore"));
     }
@@ -101,6 +107,7 @@ async fn remember(request: &FoundServer, is_signed: bool) -> Result<ServerSettin
         units::check_fixed_ports()?;
     }
     let settings = stored.unwrap_or_default().updated(&request.settings, is_signed)?;
+    // This fails if two parties would have the same name.
     parties::all(&settings)?;
     host::check_programs()?;
     host::check_not_grown().await?;
@@ -113,7 +120,7 @@ async fn remember(request: &FoundServer, is_signed: bool) -> Result<ServerSettin
     Ok(settings)
 }
 
-/// Stores the relay's token, and returns the administrator's.
+/// Asks for both tokens of the forge. Stores the relay's token, and returns the administrator's token.
 fn ask_tokens(
     settings: &ServerSettings,
     is_connected: bool,
@@ -124,7 +131,8 @@ fn ask_tokens(
     if relay == administrator {
         return Err(Failure::usage("both tokens are the same").hint("give the relay a forge account of its own"));
     }
-    // Before the first connection, the relay's account may have no access yet.
+    // Test the relay's token with a fetch, but not before the first connection: until then, the relay's account may
+    // have no access.
     if is_connected {
         forge::fetch(settings, &relay)?;
     }
@@ -133,7 +141,8 @@ fn ask_tokens(
     Ok(administrator)
 }
 
-/// Reads the repository, and shows what the root will sign.
+/// Derives the repository's first rules from its files, and shows what the root will sign. Returns the rules if the
+/// administrator confirms them.
 fn confirm_terms(
     settings: &ServerSettings,
     token: &str,
@@ -168,7 +177,8 @@ fn confirm_terms(
     Ok(rules)
 }
 
-/// Enrols all parties, and signs them. The bundle is stored last, so no organism has a root key that was never saved.
+/// Enrols all parties, collects the persons' passkeys, generates the root key, and signs the bundle. The bundle is
+/// stored only after the administrator has saved the root key, so no organism has a root key that was never saved.
 async fn sign(
     settings: &ServerSettings,
     rules: RepositoryRules,
@@ -195,7 +205,7 @@ async fn sign(
     Ok(file::create_file(&own_file(BUNDLE), &bundle.envelope.to_canonical(), Access::Public)?)
 }
 
-/// Blanks and capitals do not matter.
+/// Whether the typed text is this code. Ignores white space and the case of letters.
 pub(super) fn is_same_code(typed: &str, code: &str) -> bool {
     let digits = |text: &str| String::from_iter(text.split_whitespace());
     digits(typed).eq_ignore_ascii_case(&digits(code))
@@ -205,7 +215,7 @@ fn persons(settings: &ServerSettings) -> Result<Vec<SubjectId>, Failure> {
     settings.person.iter().map(|it| it.parse().map_err(invalid)).collect()
 }
 
-/// Gives the console the persons' client keys, agrees with them, and begins the journal.
+/// Copies each person's client key to the console, and runs `found agree` with that key. Then begins the journal.
 async fn begin(settings: &ServerSettings) -> Result<(), Failure> {
     let request = Agree { bundle: own_file(BUNDLE) };
     for person in persons(settings)? {
@@ -225,6 +235,7 @@ pub(super) async fn finish(settings: &ServerSettings, reporter: &Reporter) -> Re
     if !settings.has_runners() {
         reporter.notice("no check runs until r1 and r2 run on another machine: docs/operate/one-server.md");
     }
+    // If the runners run elsewhere, their outage is expected.
     for problem in host::await_health(|it| !settings.has_runners() && it.party.starts_with("runner/")).await? {
         reporter.notice(format!("warning: {}. {}", problem.text, problem.next));
     }

@@ -1,4 +1,7 @@
-//! The server itself: its folders, its programs, and the operator's view of its organism.
+//! What all `redlatch server` commands share: the server's paths, checks of the server, calls of its programs, and the
+//! operator's client, with which the commands query their own organism.
+//!
+//! In this file, *root* alone is the Unix superuser. The organism's highest key is called the *root key*.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -16,8 +19,10 @@ use redlatch_types::records::ONE_SERVER_DOMAIN;
 use crate::found::system::{Account, System, run};
 use crate::services::binary;
 
+/// The folder that contains the folders of the parties.
 pub(super) const PARTIES: &str = "/etc/redlatch";
-/// Only root can enter this folder. It has the files below.
+/// The folder of the `server` commands themselves, which only root can enter. The next seven constants name its
+/// entries.
 pub(super) const OWN: &str = "/etc/redlatch/server";
 pub(super) const SETTINGS: &str = "server.toml";
 pub(super) const BUNDLE: &str = "bundle";
@@ -30,26 +35,29 @@ pub(super) const WEBHOOK_SECRET: &str = "webhook.secret";
 
 pub(super) const OPERATOR_CONFIG: &str = "/etc/redlatch/operator/client.toml";
 pub(super) const BACKUP: &str = "/var/lib/redlatch-backup/organism";
-/// The signed head of the last backup that has left the server. The watcher reports its age.
+/// The folder with the signed head of the last backup that was copied off the server. The watcher, a monitoring
+/// service, reports the age of that head.
 pub(super) const COPIED: &str = "/var/lib/redlatch-copied";
-/// Exists while a restore is unfinished.
+/// The working folder of a restore. It exists only while a restore is unfinished.
 pub(super) const RESTORING: &str = "/var/lib/redlatch-restoring";
 
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The ending of the line that `set_local_name` adds to `/etc/hosts`.
 const HOSTS_MARK: &str = " # redlatch server";
 
 pub(super) fn own_file(name: &str) -> PathBuf {
     Path::new(OWN).join(name)
 }
 
-/// Checks the caller, and keeps a second command out until the file is dropped.
+/// Begins a `server` command: checks that it runs as root on a server with systemd, and takes a lock. The lock keeps a
+/// second command out until the returned file is dropped.
 pub(super) fn enter() -> Result<File, Failure> {
     if !rustix::process::geteuid().is_root() || !Path::new("/run/systemd/system").exists() {
         return Err(Failure::usage("this command needs root, on a server that runs systemd")
             .hint("use sudo; to try redlatch on another machine, run redlatch dev"));
     }
-    // The services must read their configurations.
+    // New files must be readable for other accounts, because the services must read their configurations.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let path = Path::new("/run/redlatch-server.lock");
     let lock = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
@@ -63,8 +71,9 @@ pub(super) fn check_programs() -> Result<(), Failure> {
     const HINT: &str = "install all packages of redlatch, or run make install as root";
     for ending in ["", "-node", "-verifier", "-sentinel", "-actuator", "-runner"] {
         let path = binary(&format!("redlatch{ending}")).map_err(|it| it.hint(HINT))?;
-        let is_of_root = |it: &Path| it.metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o002 == 0);
-        if !path.ancestors().all(is_of_root) || !["/usr", "/opt"].iter().any(|it| path.starts_with(it)) {
+        // The program and each folder above it must belong to root, and must not be writable for everyone.
+        let is_protected = |it: &Path| it.metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o002 == 0);
+        if !path.ancestors().all(is_protected) || !["/usr", "/opt"].iter().any(|it| path.starts_with(it)) {
             let text = format!("{} must belong to root, below /usr or /opt", path.display());
             return Err(Failure::usage(text).hint(HINT));
         }
@@ -91,7 +100,8 @@ pub(super) fn call(program: &str, words: &[&str]) -> Result<(), Failure> {
     run(Command::new(program).args(words), b"")
 }
 
-/// Runs a program that talks to the administrator. Standard output is reserved for the root's key.
+/// Runs a program that talks to the administrator. Its output goes to standard error, because standard output is
+/// reserved for the root key.
 pub(super) fn run_visibly(name: &str, command: &mut Command) -> Result<(), Failure> {
     let cause = match command.stdout(Stdio::from(std::io::stderr())).status() {
         Ok(status) if status.success() => return Ok(()),
@@ -110,12 +120,14 @@ pub(super) fn account(name: &str, home: &str) -> Result<Account, Failure> {
     found.ok_or_else(|| Failure::new(ExitCode::Error, format!("the account {name} is missing")))
 }
 
-/// Lets the parties reach each other under the server's name, whatever DNS and an outer firewall do. `None` undoes it.
+/// Maps the server's name to 127.0.0.1 in `/etc/hosts`. The parties then reach each other under that name, whatever DNS
+/// and an outer firewall do. `None` removes the entry.
 pub(super) fn set_local_name(name: Option<&str>) -> Result<(), Failure> {
     let path = Path::new("/etc/hosts");
     let old = String::from_utf8_lossy(&file::read_file(path)?).into_owned();
     let new = with_local_name(&old, name);
-    // A container mounts this file, so it cannot be replaced there.
+    // In a container this file is a mount, which cannot be replaced. So if replacing fails, overwrite the file in
+    // place.
     if new != old && file::replace_file(path, new.as_bytes(), file::Access::Public).is_err() {
         let written = OpenOptions::new().write(true).open(path).and_then(|mut it| {
             it.write_all(new.as_bytes())?;
@@ -140,7 +152,8 @@ pub(super) async fn operator() -> Result<Client, Failure> {
     Client::open(operator_config()?)?.for_call().await
 }
 
-/// Refuses to treat a part of a grown organism as the whole.
+/// Fails if the organism has *grown*, which means that it has moved to separate servers. This server then has only a
+/// part of the organism, and the `server` commands must not treat that part as the whole.
 pub(super) async fn check_not_grown() -> Result<(), Failure> {
     if !Path::new(OPERATOR_CONFIG).exists() {
         return Ok(());
@@ -172,16 +185,20 @@ pub(super) fn require(holds: bool, otherwise: &str) -> Result<(), Failure> {
     if holds { Ok(()) } else { Err(Failure::new(ExitCode::Unavailable, otherwise)) }
 }
 
-/// Waits for the seats, and for the end of each outage that is not expected and needs no person. Returns the remaining
-/// problems.
+/// Waits until the organism is healthy, and returns the problems that remain.
+///
+/// All nodes must answer and have their witnesses, and the stop path must be proven. An outage also prolongs the wait,
+/// with two exceptions: `is_expected` accepts all problems that cause the outage, or a git gate reports a drift, which
+/// only persons can resolve.
 pub(super) async fn await_health(is_expected: impl Fn(&Problem) -> bool) -> Result<Vec<Problem>, Failure> {
     retry(async || {
         let status = operator().await?.status().await?;
         let problems = Vec::from_iter(status.problems.iter().map(|it| it.text.as_str())).join("; ");
-        let is_complete = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
-        let is_ready = is_complete && status.stop_path_proven;
-        let are_expected = status.problems.iter().all(|it| it.effect != Effect::Unavailable || is_expected(it));
-        let works = status.state != State::Unavailable || are_expected || status.drifts.iter().any(Drift::is_known);
+        let are_nodes_ready = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
+        let is_ready = are_nodes_ready && status.stop_path_proven;
+        let are_outages_expected = status.problems.iter().all(|it| it.effect != Effect::Unavailable || is_expected(it));
+        let works =
+            status.state != State::Unavailable || are_outages_expected || status.drifts.iter().any(Drift::is_known);
         require(is_ready && works, &format!("the organism is not ready: {problems}"))?;
         Ok(status.problems)
     })

@@ -1,4 +1,7 @@
-//! The parties of one server, and how each is enrolled and installed.
+//! The fixed set of parties that `redlatch server` runs on one server, and how each is enrolled and installed.
+//!
+//! Besides the seats of the roster and two runners, there are the git gate, an operator, the console, the *watcher*
+//! (which serves the organism's status as metrics), and a subject for each person and agent.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -16,7 +19,8 @@ use crate::instance::Instance;
 use crate::invite::CONSOLE_FOLDER;
 
 pub(super) const RUNNERS: [&str; 2] = ["r1", "r2"];
-/// The agent in whose name unmapped forge accounts ask.
+/// The agent that stands for every forge account that is not mapped to a subject. Such accounts ask for landings in its
+/// name.
 pub(super) const GUEST: &str = "guest";
 /// Distance between the ports of two parties with one role.
 const PORT_STEP: usize = 10;
@@ -89,12 +93,14 @@ impl Party {
         self.folder.join(format!("{}.enrol", self.name))
     }
 
-    /// Whether a restore gives the party new keys. Its old keys on an empty disk could sign twice.
+    /// Whether a restore gives the party new keys. That applies to verifiers, sentinel and actuator. They start with an
+    /// empty disk, so they would not remember what their old keys have signed, and could sign twice.
     pub(super) fn is_replaced_by_restore(&self) -> bool {
         self.role.has_seat() && self.role != PartyRole::Node
     }
 
-    /// Keeps the keys of an earlier attempt, whose name or build may have been different.
+    /// Enrols the party, and returns its enrolment. The keys of an earlier attempt are reused. The enrolment file is
+    /// written anew, because the server's name or the build may have changed since that attempt.
     pub(super) fn enrol(&self, settings: &ServerSettings) -> Result<Enrolment, Failure> {
         host::delete(self.enrolment_file())?;
         let is_seat = self.role.has_seat();
@@ -113,11 +119,11 @@ impl Party {
 
     /// The request that installs the party from its newest public file.
     pub(super) fn request(&self, settings: &ServerSettings) -> Install {
-        let later = ["admission", "act"].iter().map(|it| self.folder.join(it)).find(|it| it.exists());
+        let later_file = ["admission", "act"].iter().map(|it| self.folder.join(it)).find(|it| it.exists());
         let fetches = matches!(self.role, PartyRole::Verifier | PartyRole::Runner);
         let repository = Repository { name: settings.realm(), source: settings.url().into() };
         Install {
-            bundle: later.unwrap_or_else(|| own_file(BUNDLE)),
+            bundle: later_file.unwrap_or_else(|| own_file(BUNDLE)),
             folder: self.folder.clone(),
             data: (self.name == "console").then(|| Path::new(CONSOLE_FOLDER).join("state")),
             listen: self.role.has_seat().then_some(Ipv4Addr::UNSPECIFIED.into()),
@@ -129,7 +135,8 @@ impl Party {
     }
 }
 
-/// The public file has never left this server, so its fingerprint needs no comparison.
+/// Runs `install` for one party, and accepts the fingerprint of its bundle or act without asking. That file has never
+/// left this server, so its fingerprint needs no comparison.
 pub(super) fn install(request: &Install, reporter: &Reporter) -> Result<(), Failure> {
     found::install(request, reporter, |_| Ok(true))?.problem.map_or(Ok(()), Err)
 }

@@ -1,4 +1,5 @@
-//! `redlatch server remove`: gives the repositories back, and deletes the organism. Only the last backup stays.
+//! `redlatch server remove`: removes redlatch's protection from the repositories on their forge, and deletes the
+//! organism from this server. Only the last backup stays.
 
 use std::path::Path;
 
@@ -36,17 +37,19 @@ pub async fn remove(request: &RemoveServer, dialogue: &impl Dialogue, reporter: 
     let mut folders = host::entries(PARTIES);
     folders.retain(|it| it.file_name().is_some_and(|name| name.to_string_lossy().starts_with("gate-")));
     for gate in folders.iter().filter(|_| !request.keep_protection) {
-        // An interrupted connection has only the second file.
+        // After an interrupted `gate connect`, only `forge-undo.json` exists.
         if [FORGE_FILE, "forge-undo.json"].iter().any(|it| gate.join(it).exists()) {
             reporter.notice(format!("giving back the repository of {}", gate.display()));
             forge::disconnect(gate, &forge::ask_token(dialogue, forge::ADMINISTRATOR)?)?;
         }
     }
     remove_units()?;
-    // A repeat must not find half of the operator's files.
+    // Delete the operator's configuration first. If this command is interrupted, its repeat would otherwise try to use
+    // a configuration whose keys are already deleted.
     host::delete(OPERATOR_CONFIG)?;
     folders.extend(parties::instances().into_iter().chain(parties::clients()).map(|it| it.folder));
     folders.iter().try_for_each(host::delete)?;
+    // Delete the home folder of every account, except the home that contains the backup.
     units::accounts().iter().filter(|(_, home)| !BACKUP.starts_with(home)).try_for_each(|(_, it)| host::delete(it))?;
     host::set_local_name(None)?;
     [PROFILE, COPIED, RESTORING, OWN].iter().try_for_each(host::delete)?;
@@ -55,6 +58,7 @@ pub async fn remove(request: &RemoveServer, dialogue: &impl Dialogue, reporter: 
 }
 
 fn remove_units() -> Result<(), Failure> {
+    // Only the units' names are needed, so the settings and paths can be empty.
     let mut names = Vec::from(units::texts(&ServerSettings::default(), Path::new("")).map(|(it, _)| it.to_owned()));
     names.extend(parties::instances().iter().flat_map(|it| it.instance().units(Path::new(""))).map(|(it, _)| it));
     names.retain(|it| Path::new(UNITS).join(it).exists());

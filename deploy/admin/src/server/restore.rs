@@ -1,6 +1,11 @@
 //! `redlatch server restore`: an ordinary recovery of all parties at once, on a new server with the old name.
 //!
-//! The nodes keep their keys, so the hosts of agents and runners learn of the act by themselves.
+//! The command unpacks the backup, and signs the *act* of the root that begins a new history. That act gives new keys
+//! to the verifiers, the sentinel and the actuator. The command then starts all parties, and asks persons for the
+//! reset.
+//!
+//! The nodes keep their keys. So agents and runners on other hosts still trust the nodes, and learn of the act from
+//! them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -33,8 +38,9 @@ use crate::recover::{self, Collect, DraftRecovery};
 use crate::root::{self, Changes, Replacements, SignAct};
 
 const REASON: &str = "restored from a backup on a new server";
-/// The files of an unfinished restore. The backup's copy goes once every node has its store.
+/// The working copy of the backup, in the folder `RESTORING`. It is renamed once every node has its store.
 const COPY: &str = "backup";
+/// The signed act, in the same folder. Once it exists, a repeated command does not need the root key.
 const ACT: &str = "act";
 
 /// Options of `redlatch server restore`.
@@ -85,21 +91,22 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     }
     reporter.notice("starting the services");
     units::restart_seats()?;
-    // Relay and runners start after the reset.
+    // Every outage is expected here, because relay and runners start only after the reset.
     host::await_health(|_| true).await?;
     units::restart_console(&settings).await?;
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
     Box::pin(builds::list_installed(&settings, reporter)).await?;
     let adopted = Box::pin(adopt(&settings, reporter)).await;
-    // Persons may decline a head, so the restore ends in both cases.
+    // Persons may decline to adopt a branch. So the restore counts as finished even if the adoption has failed.
     host::delete(RESTORING)?;
     adopted.map_err(|it| it.hint("the organism is restored; run redlatch status, and then redlatch server backup"))?;
     let finished = Box::pin(founding::finish(&settings, reporter)).await;
     finished.map_err(|it| it.hint("the organism is restored; remove this cause, and run redlatch server backup"))
 }
 
-/// Writes nothing unless the root's key authenticates the archive.
+/// Asks for the root key, copies the backup to the working folder, and extracts the archive with the keys and settings.
+/// Returns the root key. Writes nothing unless that key decrypts and authenticates the archive.
 fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<SigningKey, Failure> {
     if signed_head(&TileFolder::new(folder))?.checkpoint.origin.stage != Stage::OneServer {
         return Err(Failure::usage("this is no backup of one server").hint("see docs/runbook/lost-server.md"));
@@ -112,9 +119,9 @@ fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Resul
     file::create_private_folder(Path::new(RESTORING))?;
     host::delete(work_file(COPY))?;
     run(Command::new("cp").args(["-rLT", "--"]).arg(folder).arg(work_file(COPY)), b"")?;
-    // No signature covers the findings of an earlier recovery, and they could change the act.
+    // Delete the findings of any earlier recovery. No signature covers them, so forged findings could change the act.
     host::delete(work_file(COPY).join("recovery"))?;
-    // The archive names the owners of its files.
+    // The accounts must exist first, because the archive names them as the owners of its files.
     units::create_accounts()?;
     run(Command::new("tar").args(["--extract", "--directory", "/"]), &archive)?;
     host::call("sync", &["--file-system", PARTIES, RESTORING])?;
@@ -128,6 +135,7 @@ fn replace_token(settings: &ServerSettings, dialogue: &impl Dialogue) -> Result<
     forge::give_token_to_gates(settings, &token)
 }
 
+/// Enrols the parties that get new keys, and runs `recover collect`, `recover draft` and `root sign`.
 async fn sign_act(
     settings: &ServerSettings,
     key: SigningKey,
@@ -141,7 +149,7 @@ async fn sign_act(
     }
     let operator = || Client::open(host::operator_config()?);
     let folder = work_file(COPY);
-    // No party runs, so their silence needs no report.
+    // No party is running yet, so none will answer. The default reporter hides the notices about that.
     recover::collect(operator, &Collect { folder: folder.clone(), ..Collect::default() }, &Reporter::default()).await?;
     let out = work_file("draft");
     host::delete(&out)?;
@@ -155,7 +163,8 @@ async fn sign_act(
         ("new keys", "for the verifiers, the sentinel and the actuator; persons and rules stay".to_owned()),
         ("do not sign", "if the old server still runs, or if the organism has grown since".to_owned()),
     ]));
-    // This process has drafted the act from proven leaves and its own keys, so the other terms need no reader.
+    // The administrator confirms only the summary above. This process has drafted the act itself, from proven leaves
+    // and from keys that it has generated, so the full terms need no review.
     let confirm = |_: &str| dialogue.confirm("sign", "to begin a new history");
     let request = SignAct { file: draft.out, key: PathBuf::new(), out: work_file(ACT) };
     root::sign_with(&request, || Ok(key), reporter, confirm).map(drop)
@@ -183,7 +192,8 @@ fn install(settings: &ServerSettings) -> Result<(), Failure> {
 
 /// Asks the persons to end the act's stop, and waits for the verifiers' new key.
 async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
-    // A new sentinel first raises the REDs that it inherits, and each would void a waiting reset.
+    // A new sentinel first raises the REDs that it inherits, and each RED would void a proposed reset. So wait until
+    // the sentinel has no open RED.
     host::retry(async || {
         let outbox = host::operator().await?.stops().await?.outbox;
         host::require(matches!(outbox, View::Seen(it) if it.open.is_empty()), "the sentinel has an open stop")
@@ -212,6 +222,7 @@ async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     let refs = listed_refs(&Git::of_directory(&clone).run(&["ls-remote", "--heads", "."])?);
     for (reference, head) in refs.into_iter().filter(|(it, _)| protection.covers(it)) {
         let resource = GitRef { repository: repository.clone(), reference: Text::lossy(&reference) };
+        // Skip a branch for which the journal has no head, or the same head as the forge.
         if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == head) {
             continue;
         }
@@ -226,17 +237,18 @@ async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     Ok(())
 }
 
+/// Proposes `change`, and waits until it is in force. `what` names the change for the administrator.
 async fn ask_persons(
     change: &Change,
     what: &str,
     settings: &ServerSettings,
     reporter: &Reporter,
 ) -> Result<(), Failure> {
-    // The other progress suggests commands and options that a restore does not have.
-    let shown = reporter.clone();
+    // Pass on only notices. The other progress messages suggest commands and options that a restore does not have.
+    let outer_reporter = reporter.clone();
     let notices = Reporter::new(move |progress| {
         if let Progress::Notice(text) = progress {
-            shown.notice(text);
+            outer_reporter.notice(text);
         }
     });
     let client = host::operator().await?.with_reporter(notices);

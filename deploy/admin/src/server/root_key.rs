@@ -1,4 +1,5 @@
-//! The root's key, which this server has only in memory, and the backup key that is derived from it.
+//! Handles the root key for the `redlatch server` commands. The server has that key only in memory, while a command
+//! runs. It stores only the *backup key*, which is derived from the root key and encrypts the archive in each backup.
 
 use std::path::PathBuf;
 
@@ -27,7 +28,7 @@ pub(super) fn generate() -> SigningKey {
     SigningKey::from_seed(*seed)
 }
 
-/// Succeeds only if the administrator has the key.
+/// Shows the root key to the administrator. Succeeds only if the administrator confirms that the key is saved.
 pub(super) fn hand_out(root: &SigningKey, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
     reporter.notice(
         "This is the root key. It is shown once, and replaces the key of any earlier attempt. Save it as root.key in two \
@@ -46,7 +47,8 @@ pub(super) fn ask(dialogue: &impl Dialogue, reporter: &Reporter) -> Result<Signi
     keys::parse_pem(&pem).ok_or_else(|| Failure::usage("this is no root key").hint("paste all lines of root.key"))
 }
 
-/// The name includes the root, so that no backup is encrypted for a replaced root.
+/// The file with the backup key of this root. Its name includes the root's public key, so that no backup is encrypted
+/// for a root key that has been replaced.
 pub(super) fn backup_key_file(root: &PublicKey) -> PathBuf {
     own_file(&format!("backup-{root}.key"))
 }

@@ -1,4 +1,5 @@
-//! The options that a server remembers, and which of them can change after the founding.
+//! The options of `redlatch server found`. The server stores them in `server.toml`, so that later `server` commands
+//! need not repeat them. Once the root has signed the organism, only a few of them can still change.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,7 +18,7 @@ use crate::found::BootChoice;
 use crate::found::enrolment::{check_address, check_name};
 
 const HTTPS_PORT: u16 = 443;
-/// The root has signed all other options.
+/// The options that can change after the founding. All other options are part of what the root has signed.
 const CHANGEABLE: [&str; 6] = ["forge", "tls-certificate", "tls-key", "notify", "backup-command", "runners"];
 
 /// Each key of the stored file is the name of its option.
@@ -82,7 +83,7 @@ pub(super) fn absolute(text: &str) -> std::io::Result<PathBuf> {
 }
 
 impl ServerSettings {
-    /// `None` if no founding has begun on this server.
+    /// Reads the stored settings. `None` if no founding has begun on this server.
     pub(super) fn read() -> Result<Option<ServerSettings>, Failure> {
         let bytes = file::read_if_exists(&own_file(SETTINGS))?;
         bytes.map(|it| toml::from_str(&String::from_utf8_lossy(&it)).map_err(invalid)).transpose()
@@ -97,20 +98,24 @@ impl ServerSettings {
         Ok(file::replace_file(&own_file(SETTINGS), text.as_bytes(), Access::Private)?)
     }
 
-    /// These settings with the given options in their place. Before the signature, a whole command line replaces all.
+    /// Returns these settings, overridden by each option that is set in `given`.
+    ///
+    /// `is_signed` says whether the root has signed the organism. Before that, a command line with both `--name` and
+    /// `--repository` replaces all stored settings. After that, only the `CHANGEABLE` options may differ.
     pub(super) fn updated(&self, given: &ServerSettings, is_signed: bool) -> Result<ServerSettings, Failure> {
         let table = |it: &ServerSettings| Table::try_from(it).map_err(invalid);
         let defaults = table(&ServerSettings::default())?;
         let starts_again = !is_signed && given.name.is_some() && given.repository.is_some();
-        let mut all = if starts_again { Table::new() } else { table(self)? };
-        for (key, value) in table(given)?.into_iter().filter(|(key, value)| defaults.get(key) != Some(value)) {
-            if is_signed && all.get(&key) != Some(&value) && !CHANGEABLE.contains(&key.as_str()) {
+        let mut merged = if starts_again { Table::new() } else { table(self)? };
+        let given_options = table(given)?.into_iter().filter(|(key, value)| defaults.get(key) != Some(value));
+        for (key, value) in given_options {
+            if is_signed && merged.get(&key) != Some(&value) && !CHANGEABLE.contains(&key.as_str()) {
                 return Err(Failure::usage(format!("--{key} differs from the founding of this server"))
                     .hint("leave it out; redlatch invite, propose and root draft change a founded organism"));
             }
-            all.insert(key, value);
+            merged.insert(key, value);
         }
-        let updated: ServerSettings = all.try_into().map_err(invalid)?;
+        let updated: ServerSettings = merged.try_into().map_err(invalid)?;
         updated.validate().map_err(Failure::usage)?;
         Ok(updated)
     }
@@ -134,7 +139,7 @@ impl ServerSettings {
         if BTreeSet::from_iter(accounts.iter().map(|(number, _)| number)).len() < accounts.len() {
             return Err("two agents have the same forge account".to_owned());
         }
-        // These values become words of a unit.
+        // These values are written into a systemd unit without quoting, so each must be one plain word.
         let paths = self.tls_files().map(|it| it.display().to_string());
         let mut words = paths.iter().chain(&self.notify).chain(&self.repository);
         match words.find(|word| word.chars().any(|it| !it.is_ascii_graphic() || "\"'\\$".contains(it))) {
@@ -143,7 +148,7 @@ impl ServerSettings {
         }
     }
 
-    /// The agents by their forge accounts, ascending.
+    /// The values of `--agent`, as pairs of the forge account's number and the agent's name, sorted by number.
     pub(super) fn accounts(&self) -> Result<Vec<(u64, SubjectId)>, String> {
         let parse = |text: &str| {
             let (name, number) = text.split_once('=').filter(|(name, _)| check_name(name).is_ok())?;

@@ -1,6 +1,7 @@
-//! The accounts and units that `install` does not create: those of relay, console, watcher and backup.
+//! Starts and stops the systemd units of one server. Also creates the accounts and units that `install` does not: those
+//! of the relay, the console, the backup and the *watcher*, which serves the organism's status as metrics.
 //!
-//! They come from the shipped units, so a server needs no file of a package.
+//! The texts of the units are compiled into this program, so the server needs no unit file from a package.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
@@ -29,7 +30,7 @@ const RELAY: &str = "redlatch-relay.service";
 const WATCHER: &str = "redlatch-watcher.service";
 const TIMER: &str = "redlatch-backup.timer";
 const COPY: &str = "redlatch-backup-copy.service";
-/// As in the watcher's shipped unit.
+/// The port that the watcher's shipped unit listens on.
 const WATCHER_PORT: u16 = 7490;
 
 /// Name and home folder of each account.
@@ -49,9 +50,11 @@ pub(super) fn create_accounts() -> Result<(), Failure> {
 /// Name and text of each unit. `tool` is the path of `redlatch`.
 pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 6] {
     let relay = include_str!("../../../systemd/redlatch-relay.service");
+    // The console gets the restrictions at the end of the relay's unit, but may listen on a port below 1024.
     let (_, hardening) = relay.split_once("StateDirectoryMode=0700\n").unwrap_or_default();
     let hardening = hardening.replace("CapabilityBoundingSet=", "CapabilityBoundingSet=CAP_NET_BIND_SERVICE");
     let save = include_str!("../../../systemd/redlatch-backup.service");
+    // Drop the comment above `[Unit]`, and let the backup use a fixed account and the watcher's configuration.
     let save = save[save.find("\n[Unit]").unwrap_or(0)..]
         .replace("DynamicUser=yes\n", "")
         .replace("/etc/redlatch/", "/etc/redlatch/watcher/")
@@ -68,6 +71,7 @@ pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, S
     units.map(|(name, text)| (name, text.replace("=/usr/bin/redlatch ", &format!("={} ", tool.display()))))
 }
 
+/// The text of the console's unit, without its restrictions.
 fn console(settings: &ServerSettings) -> String {
     let escaped = |text: &str| text.replace('%', "%%");
     let [certificate, key] = settings.tls_files().map(|it| escaped(&it.to_string_lossy()));
@@ -83,7 +87,7 @@ fn console(settings: &ServerSettings) -> String {
     )
 }
 
-/// Writes the units, and gets all that the console needs to start.
+/// Writes the units, and prepares what the console needs to start: its certificate, its account and its webhook secret.
 pub(super) fn prepare(settings: &ServerSettings) -> Result<(), Failure> {
     get_certificate(settings)?;
     create_accounts()?;
@@ -100,7 +104,8 @@ pub(super) fn prepare(settings: &ServerSettings) -> Result<(), Failure> {
     call("systemctl", &["daemon-reload"])
 }
 
-/// Certbot asks for the agreement to its authority's terms, and later renews the certificate by itself.
+/// Makes sure that the console has a certificate. If the settings name none and none exists, runs certbot. Certbot asks
+/// the administrator to agree to its authority's terms, and later renews the certificate by itself.
 fn get_certificate(settings: &ServerSettings) -> Result<(), Failure> {
     const HINT: &str = "name the console's certificate with --tls-certificate and --tls-key";
     let files = settings.tls_files();
@@ -130,7 +135,7 @@ fn check_port(service: &str, port: u16, hint: &str) -> Result<(), Failure> {
     bound.map(drop).map_err(|error| Failure::usage(format!("{service} cannot use port {port}: {error}")).hint(hint))
 }
 
-/// Refuses a console's port that another program uses.
+/// Fails if another program uses the console's port.
 pub(super) fn check_console_port(settings: &ServerSettings) -> Result<(), Failure> {
     check_port(CONSOLE, settings.console_port(), "free it, or found with --port")
 }
@@ -153,14 +158,15 @@ pub(super) async fn restart_console(settings: &ServerSettings) -> Result<(), Fai
     call("systemctl", &["stop", CONSOLE])?;
     check_console_port(settings)?;
     call("systemctl", &["enable", "--now", CONSOLE])?;
-    // An exit ends the wait, because a restart would not help.
+    // Stop waiting if the console has exited, because it would only fail again after a restart.
     let is_running = || call("systemctl", &["is-active", CONSOLE]).is_ok();
     let listens = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok();
     host::retry(async || host::require(listens() || !is_running(), "the console does not listen")).await?;
     host::require(is_running(), "the console has exited: read journalctl -u redlatch-console")
 }
 
-/// Stops the services, and starts the seats again with the installed programs and settings.
+/// Stops relay, watcher and runners. Then restarts the seats (nodes, verifiers, sentinel and actuator), so that they
+/// use the installed programs and settings.
 pub(super) fn restart_seats() -> Result<(), Failure> {
     let seats = units_of(PartyRole::has_seat);
     call("systemctl", &["stop", RELAY, WATCHER])?;

@@ -1,4 +1,8 @@
 //! `install --allow`: creates the firewall of a sentinel or an actuator.
+//!
+//! Besides the addresses of `--allow`, the firewall accepts the *seats* (the parties of the roster) that call this
+//! process. Verifiers call the sentinel, and the sentinel calls the actuator. The addresses of these seats come from
+//! the bundle or act that is being installed, and are stored in the party's folder as `Callers`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,12 +34,14 @@ pub(super) struct FirewallRequest<'a> {
 }
 
 impl FirewallRequest<'_> {
-    /// Loads the rules, and starts their units. Returns the files and units that have changed.
+    /// Loads the firewall's rules, and starts the systemd units that keep them up to date. Returns the files and units
+    /// that have changed.
+    /// Without `--allow` nothing changes, and the result only advises about a missing or outdated firewall.
     pub(super) fn install(&self) -> Result<Advised<Vec<String>>, Failure> {
         if self.allow.is_empty() {
-            let is_guarded = matches!(self.role, PartyRole::Sentinel | PartyRole::Actuator);
+            let needs_firewall = matches!(self.role, PartyRole::Sentinel | PartyRole::Actuator);
             let stored = Callers::read(self.folder);
-            let is_missing = is_guarded && matches!(stored, Ok(None));
+            let is_missing = needs_firewall && matches!(stored, Ok(None));
             let is_stale = matches!(&stored, Ok(Some(it)) if it.bundle != self.public.fingerprint());
             return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL).and_if(is_stale, OTHER_BUNDLE));
         }
@@ -47,10 +53,12 @@ impl FirewallRequest<'_> {
         let refuse = |why: &str, hint: &str| {
             Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
         };
+        // A host name without an address is an error only if this run names it, in `--allow` or through a new bundle.
         if let Some(name) = wanted.unresolved().find(|it| has_new_seats || self.allow.contains(it)) {
             return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
         }
-        // The process may call nodes that the genesis lacks.
+        // A process with data has run before, and may call nodes that have joined after the genesis. So its first
+        // firewall needs the current roster. `new_rosters` is `None` if no node has provided the roster.
         if is_first && wanted.new_rosters.is_none() && !is_empty(self.data)? {
             let hint = "repeat the command while the nodes run; [nodes] of the configuration needs a current node";
             return refuse("no node shows the roster", hint);
@@ -61,7 +69,8 @@ impl FirewallRequest<'_> {
         Ok(Advised::new(written).and_if(units.is_none(), NO_UNITS))
     }
 
-    /// Keeps the stored seats of the same bundle, because the administrator may have corrected their addresses.
+    /// Returns the stored callers, updated with this request. The seats are replaced only if the bundle or act differs
+    /// from the stored one, because the administrator may have corrected their addresses.
     fn callers(&self, mut stored: Callers) -> Callers {
         let role = self.role;
         let bundle = self.public.fingerprint();
@@ -81,12 +90,13 @@ impl FirewallRequest<'_> {
             let host = |address: &str| Vec::from_iter(firewall::host_and_port(address).map(|(host, _)| host));
             stored.seats = seats.iter().map(|(name, address)| (name.clone(), host(address))).collect();
         }
+        // Port 22 is the default, so only other ssh ports are stored.
         stored.ssh_ports.extend(firewall::ssh_ports_in_use().into_iter().filter(|it| *it != 22));
         Callers { role: role.to_string(), bundle, allow: self.allow.iter().cloned().collect(), ..stored }
     }
 }
 
-/// Uses a thread of its own, because the caller's thread may already have a runtime.
+/// Runs `work` to its end on a new thread, because the caller's thread may already have an async runtime.
 fn block_on(work: impl Future<Output = Result<Wanted, Failure>> + Send) -> Result<Wanted, Failure> {
     let run = || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(work),

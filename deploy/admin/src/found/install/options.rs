@@ -1,4 +1,8 @@
-//! The options of `redlatch install`, and the parties for which each one has an effect.
+//! The options of `redlatch install`, and the check that each given option has an effect on the installed party.
+//!
+//! A *party* is an enrolled process or person, such as a node, a runner or an operator. A *login* is the token, ssh key
+//! or certificate authority with which a service fetches from a git server. The options refer to these servers by URL
+//! prefix.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -109,7 +113,8 @@ fn brain_address(text: &str) -> Result<String, String> {
 }
 
 impl Install {
-    /// Warns of each option without effect that scripts may pass to all hosts. Refuses other options without effect.
+    /// Finds the given options that have no effect on this party. Scripts may pass some options to all hosts, so each
+    /// of those only adds a warning to the result. Any other option without effect is an error.
     pub(super) fn check(&self, role: PartyRole, public: &PublicFile) -> Result<Vec<String>, Failure> {
         use PartyRole::{Actuator, Brain, Gate, Person, Sentinel, Verifier};
         const HTTPS: &str = "a service with an HTTPS URL in --repository or --fetch-from";
@@ -119,17 +124,17 @@ impl Install {
         let is_gate = role == Gate && !is_effector;
         let has_provider = self.worker.is_some() || self.reviewer.is_some();
         let fetches = self.fetches(role);
-        let (https, ssh) = self.protocols(role)?;
+        let (uses_https, uses_ssh) = self.protocols(role)?;
         let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
         let listens = role.has_seat() || role == Brain || is_effector;
-        let count = self.repository.len();
+        let repository_count = self.repository.len();
         let asks_brain = !role.has_seat() && !matches!(role, Gate | Brain);
         // Each row: the option, whether it is given, whether it has an effect, and which party it is for.
-        let shared = [
+        let tolerated = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
-            ("--repository", count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
-            ("a second --repository", count > 1, role != Gate, "a party that is not an executor"),
+            ("--repository", repository_count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
+            ("a second --repository", repository_count > 1, role != Gate, "a party that is not an executor"),
             ("the URL in --repository", has_url, role != Gate, "other parties (a git gate takes --repo or --connect)"),
             (
                 "--fetch-from",
@@ -137,14 +142,14 @@ impl Install {
                 role == Verifier || (fetches && has_login),
                 "a verifier or a service's login",
             ),
-            ("--token-file", self.token_file.is_some(), https, HTTPS),
-            ("--authority", self.authority.is_some(), https, HTTPS),
-            ("--ssh-key", self.ssh_key.is_some(), ssh, SSH),
+            ("--token-file", self.token_file.is_some(), uses_https, HTTPS),
+            ("--authority", self.authority.is_some(), uses_https, HTTPS),
+            ("--ssh-key", self.ssh_key.is_some(), uses_ssh, SSH),
             ("--brain", self.brain.is_some(), asks_brain, "a caller of the brain"),
         ];
         let strict = [
             ("--agree", self.agree, role == Person && !is_admitted, "a person of a founding"),
-            ("--known-hosts", self.known_hosts.is_some(), ssh || self.connect.is_some(), SSH),
+            ("--known-hosts", self.known_hosts.is_some(), uses_ssh || self.connect.is_some(), SSH),
             ("--allow", !self.allow.is_empty(), matches!(role, Sentinel | Actuator), "a sentinel or an actuator"),
             ("--repo", self.repo.is_some(), is_gate, "a git gate"),
             ("--connect", self.connect.is_some(), is_gate, "a git gate"),
@@ -153,15 +158,16 @@ impl Install {
             ("--action", !self.action.is_empty(), is_effector, "an effector"),
             ("--credential", !self.credential.is_empty(), is_effector, "an effector"),
         ];
-        let unused = |(option, is_given, has_effect, user): (&str, bool, bool, &str)| {
+        let no_effect_text = |(option, is_given, has_effect, user): (&str, bool, bool, &str)| {
             (is_given && !has_effect).then(|| format!("{option} is only for {user}, and has no effect on this {role}"))
         };
-        match strict.into_iter().find_map(unused) {
+        match strict.into_iter().find_map(no_effect_text) {
             Some(text) => Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without this option")),
-            None => Ok(shared.into_iter().filter_map(unused).map(|it| format!("warning: {it}")).collect()),
+            None => Ok(tolerated.into_iter().filter_map(no_effect_text).map(|it| format!("warning: {it}")).collect()),
         }
     }
 
+    /// Whether the party runs a service that fetches from a git server.
     fn fetches(&self, role: PartyRole) -> bool {
         use PartyRole::{Brain, Runner, Verifier};
         self.worker.is_some() || self.reviewer.is_some() || matches!(role, Verifier | Runner | Brain)
@@ -184,7 +190,7 @@ impl Install {
             || self.brain.is_some()
     }
 
-    /// The provider of an agent that runs as a service.
+    /// The provider that `--worker` or `--reviewer` names. `None` if neither option is given.
     pub(super) fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
         match (role, &self.worker, &self.reviewer) {
             (_, None, None) => Ok(None),
@@ -195,17 +201,19 @@ impl Install {
         }
     }
 
-    /// The places from which a service fetches, each with the login that fits it.
+    /// The URL prefixes or folders below which a service fetches, each with the login files for its protocol. Without
+    /// `--fetch-from`, the prefixes are the parents of the sources in `--repository`.
     pub(super) fn git_hosts(&self) -> Result<Vec<GitHost>, Failure> {
         let mut prefixes: BTreeSet<&str> = self.fetch_from.iter().map(String::as_str).collect();
         if prefixes.is_empty() {
             let sources = self.repository.iter().filter_map(|it| it.source.to_str());
-            let beside = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
-            prefixes.extend(sources.filter_map(|it| it.get(..=beside(it)?)));
+            let last_separator = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
+            prefixes.extend(sources.filter_map(|it| it.get(..=last_separator(it)?)));
         }
         let host = |prefix: &str| {
-            let login = |file: &Option<PathBuf>, fits: bool| {
-                file.as_deref().filter(|_| fits).map_or(Ok(PathBuf::new()), absolute)
+            // An empty path means that the login is not set.
+            let login = |file: &Option<PathBuf>, fits_protocol: bool| {
+                file.as_deref().filter(|_| fits_protocol).map_or(Ok(PathBuf::new()), absolute)
             };
             let end = if prefix.ends_with(['/', ':']) { "" } else { "/" };
             Ok(GitHost {

@@ -1,4 +1,9 @@
-//! The files from which a party is installed: the bundle of a founding, an admission, or an act of the root.
+//! The public file that `redlatch install` takes as its argument. There are three kinds. The *bundle* of a founding
+//! installs the first parties. An *admission* installs a party that joins later. An *act* of the root installs a party
+//! that replaces a lost one.
+//!
+//! This module checks the file against the host's *enrolment*, which is the party's name, role and public keys from
+//! `redlatch enrol`. It also derives the content of the files in the party's folder.
 
 use std::path::Path;
 
@@ -21,7 +26,7 @@ use crate::found::{certificates, enrol, genesis};
 
 /// Name of the party's certificate in its folder.
 pub(super) const CERTIFICATE: &str = "tls/tls.pem";
-/// Validity of the first certificate of a party that the root has named.
+/// Validity of the first certificate of a party that is installed from an act of the root.
 const FIRST_CERTIFICATE_MS: u64 = 365 * DAY_MS;
 
 /// A file without secrets that tells a party about its organism.
@@ -33,7 +38,7 @@ pub(crate) enum PublicFile {
 }
 
 impl PublicFile {
-    /// Reads any of these files.
+    /// Reads the file, and detects its kind.
     pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
         let bytes = file::read_file(path)?;
         if let Ok(record) = ActFileV1::from_canonical(&bytes) {
@@ -45,7 +50,7 @@ impl PublicFile {
         })
     }
 
-    /// Its name in the party's folder.
+    /// The name under which the party's folder keeps a copy of this file.
     pub(super) fn name(&self) -> &'static str {
         match self {
             PublicFile::Bundle(_) => "bundle",
@@ -58,7 +63,7 @@ impl PublicFile {
         matches!(self, PublicFile::Admission(it) if it.record.effector_port.is_some())
     }
 
-    /// Who reads its fingerprint out.
+    /// The person who sends this file, and reads its fingerprint aloud for comparison.
     pub(super) fn sender(&self) -> &'static str {
         match self {
             PublicFile::Bundle(_) | PublicFile::Act(_) => "the root's holder",
@@ -103,9 +108,9 @@ impl PublicFile {
             PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => Ok(()),
             PublicFile::Admission(it) => {
                 let admitted = it.record.admission.fingerprint();
-                let own = party.fingerprint();
+                let enrolled = party.fingerprint();
                 let text = format!(
-                    "the file admits the party with the fingerprint {admitted}, but {} has {own}",
+                    "the file admits the party with the fingerprint {admitted}, but {} has {enrolled}",
                     party.party()
                 );
                 Err(Failure::new(ExitCode::Refused, text).hint("name the folder of the admitted party with --folder, or get this party's own file from the operator"))
@@ -127,8 +132,9 @@ impl PublicFile {
         }
     }
 
-    /// All files of the party in `folder`, with their content. This file is the last one, so it exists only after a complete
-    /// installation. `issued` is a certificate that a company's authority has issued for an admitted party.
+    /// Returns the name and content of each file to install in `folder`. The copy of this public file comes last, so
+    /// the copy exists only after a complete installation. `issued` is a certificate that a company's authority has
+    /// issued for an admitted party.
     ///
     /// # Errors
     /// [`Failure`] if a setting or the certificate does not fit.
@@ -166,7 +172,7 @@ impl PublicFile {
                 let mut files = vec![
                     ("genesis.cbor", setup.genesis.to_canonical()),
                     ("tls/ca.pem", setup.authority.0.clone()),
-                    (CERTIFICATE, own_certificate(it.genesis.organism_id(), party, folder, expires_at)?),
+                    (CERTIFICATE, self_signed_certificate(it.genesis.organism_id(), party, folder, expires_at)?),
                     ("tls/roster.cbor", it.act.roster.to_canonical()),
                 ];
                 files.extend(pinned.files);
@@ -183,7 +189,8 @@ impl PublicFile {
     }
 }
 
-/// The certificate of an admitted party. It ends with the admission at the latest.
+/// The certificate of an admitted party, as PEM: the file `issued` if given, or else a self-signed certificate. The
+/// certificate must not outlast the admission.
 fn admitted_certificate(
     admitted: &AdmissionFile,
     party: &Enrolment,
@@ -193,7 +200,7 @@ fn admitted_certificate(
     let organism = admitted.genesis.organism_id();
     let expires_at = admitted.record.admission.expires_at;
     let Some(path) = issued else {
-        return own_certificate(organism, party, folder, expires_at);
+        return self_signed_certificate(organism, party, folder, expires_at);
     };
     let pem = file::read_file(path)?;
     let leaf = certificates::check(&admitted.record.authority.0, organism, party, &pem)?;
@@ -206,14 +213,15 @@ fn admitted_certificate(
 }
 
 /// A certificate that the party signs itself.
-fn own_certificate(
+fn self_signed_certificate(
     organism: OrganismId,
     party: &Enrolment,
     folder: &Path,
     expires_at: u64,
 ) -> Result<Vec<u8>, Failure> {
     let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
-    // Clocks differ, and a certificate counts during its whole last second.
+    // The validity begins a day early, because clocks differ. It ends a second early, because a certificate stays valid
+    // during its whole last second.
     let validity = (world::now_unix_ms().saturating_sub(DAY_MS), expires_at.saturating_sub(1_000));
     Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes())
 }
@@ -239,9 +247,8 @@ fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
 /// The certificate of a party in the bundle, as PEM.
 fn certificate<'a>(bundle: &'a Bundle, party: &Enrolment) -> Result<&'a [u8], Failure> {
     let name = party.party();
-    let mut all = bundle.record.certificates.iter();
-    let own = all.find(|it| it.party.as_str() == name);
-    own.map(|it| it.certificate.as_ref()).ok_or_else(|| {
+    let entry = bundle.record.certificates.iter().find(|it| it.party.as_str() == name);
+    entry.map(|it| it.certificate.as_ref()).ok_or_else(|| {
         let text = format!("the bundle has no certificate for {name}");
         Failure::new(ExitCode::Refused, text).hint("ask the root's holder for a complete bundle")
     })
@@ -251,8 +258,8 @@ fn certificate<'a>(bundle: &'a Bundle, party: &Enrolment) -> Result<&'a [u8], Fa
 fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> {
     let authority = &bundle.record.authority.0;
     let organism = bundle.genesis.organism_id();
-    let own = certificate(bundle, party)?;
-    let validity = certificates::check(authority, organism, party, own)?.validity();
+    let pem = certificate(bundle, party)?;
+    let validity = certificates::check(authority, organism, party, pem)?.validity();
     let now = world::now_unix_ms();
     let (what, at, hint) = if now >= validity.expires_at_ms {
         let hint = "check the clock of this host; if it is right, ask the root's holder for a new bundle";

@@ -1,6 +1,11 @@
 //! What a service needs besides its configuration: folders, logins, a provider's key and an effector's actions.
 //!
-//! [`Service::new`] reads every input and changes nothing. [`Service::prepare`] then writes what differs.
+//! `redlatch install` calls [`Service::new`], which reads every input, plans the files and changes nothing.
+//! [`Service::prepare`] then writes the planned files that differ from those on disk.
+//!
+//! The *account* is the Unix account under which the service runs, and its *home* is the state folder of the service's
+//! systemd unit. A *login* is a token, ssh key or certificate authority for a git server. `redlatch gate connect`
+//! connects a relay to its forge, and `install --connect` runs that command as the account.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -22,24 +27,26 @@ use crate::found::enrolment::PartyRole;
 use crate::found::provider::Provider;
 use crate::found::system::{Account, System};
 
-/// The settings with which the account's git logs in.
+/// The file in the party's folder with git's login settings. The account's own git configuration includes this file.
 const GIT_CONFIG: &str = "gitconfig";
 const ADMIN_TOKEN: &str = "--admin-token-file";
 
 /// The service of one party.
 #[derive(Default)]
 pub(super) struct Service {
-    /// `None` unless the party is installed for a shipped unit or container.
+    /// The service's account. `None` unless the party runs under one of redlatch's own systemd units or containers.
     pub(super) account: Option<Account>,
     pub(super) git_hosts: Vec<GitHost>,
     folder: PathBuf,
     /// The folder of `--data`, if it is outside the unit's folder.
     outside_data: Option<PathBuf>,
     is_gate: bool,
-    /// Private files to write.
+    /// The private files that `prepare` writes, with their content.
     files: Vec<(PathBuf, Zeroizing<Vec<u8>>)>,
-    /// The options of `gate connect`. They name the stored copies of files.
+    /// The options of `gate connect`. Where a given file is copied, the option has the path of the copy.
     connect_options: Vec<String>,
+    /// The token of the forge's administrator. Only `gate connect` needs it, so it is never stored in the party's
+    /// folder.
     admin_token: Option<Zeroizing<Vec<u8>>>,
 }
 
@@ -52,13 +59,14 @@ impl Service {
     ) -> Result<Service, Failure> {
         let folder = absolute(&arguments.folder)?;
         let is_gate = role == PartyRole::Gate;
-        let instance = system.instance(&folder).map(|it| it.account());
+        let instance_account = system.instance(&folder).map(|it| it.account());
         let account = system.unit_folders(role, &folder).and_then(|(home, _)| match role {
             PartyRole::Gate if folder.ends_with("effector") => system.account("redlatch-effector", &home),
             PartyRole::Gate if arguments.connect.is_some() => system.account("redlatch-relay", &home),
+            // A plain git gate runs as the owner of its folder, or else as the owner of the protected repository.
             PartyRole::Gate => system.owner(&folder, &home).or_else(|| system.owner(arguments.repo.as_ref()?, &home)),
             _ if provider.is_some() => system.account("redlatch-runner", &home),
-            _ => system.account(&instance.unwrap_or_else(|| format!("redlatch-{role}")), &home),
+            _ => system.account(&instance_account.unwrap_or_else(|| format!("redlatch-{role}")), &home),
         });
         if let Some(account) = &account {
             account.check_free(&account.home)?;
@@ -67,6 +75,7 @@ impl Service {
         let data = arguments.data.as_deref().map(absolute).transpose()?;
         let outside_data = data.filter(|data| account.as_ref().is_some_and(|it| !data.starts_with(&it.home)));
         let is_client = !is_gate && !role.has_seat();
+        // In a container, this process already runs as the account of a client's service, such as a runner.
         let account = account.or_else(|| {
             let (home, _) = system.unit_folders(role, &folder)?;
             if is_client { Account::own(home) } else { None }
@@ -90,17 +99,19 @@ impl Service {
         Ok(service)
     }
 
-    /// The account that owns the party's folder. Root owns the folders of all parties but gates.
+    /// The account that owns the party's folder. Only a party of the role `gate` has one: root owns all other folders.
     pub(super) fn folder_owner(&self) -> Option<&Account> {
         self.account.as_ref().filter(|_| self.is_gate)
     }
 
-    /// Plans a copy, and returns its path.
+    /// Plans to copy `source` to `name` in the party's folder, or to `name` itself if that is an absolute path. Returns
+    /// the path of the copy.
     fn copy(&mut self, source: &Path, name: impl AsRef<Path>) -> Result<PathBuf, Failure> {
-        self.plan(self.folder.join(name), read(source)?)
+        self.plan_file(self.folder.join(name), read(source)?)
     }
 
-    fn plan(&mut self, target: PathBuf, bytes: Zeroizing<Vec<u8>>) -> Result<PathBuf, Failure> {
+    /// Adds a file for `prepare` to write, and returns `target`.
+    fn plan_file(&mut self, target: PathBuf, bytes: Zeroizing<Vec<u8>>) -> Result<PathBuf, Failure> {
         if self.files.iter().any(|(it, _)| *it == target) {
             let text = format!("two of the given files would become {}", target.display());
             return Err(Failure::new(ExitCode::Usage, text).hint("rename one file, and repeat the command"));
@@ -109,37 +120,41 @@ impl Service {
         Ok(target)
     }
 
-    /// The path at which the service reads a login. A file of its account stays, because a program may renew it there.
+    /// Returns the path from which the service reads the login file `source`, and plans a copy if one is needed. A file
+    /// that the service's account owns is not copied, because a program may renew the file in place.
     fn login_file(&mut self, source: &Path, name: &str) -> Result<PathBuf, Failure> {
         if self.account.as_ref().is_none_or(|it| it.owns(source)) {
             return absolute(source);
         }
-        // A relay's login alternates between two files. So the working one stays until `gate connect` accepts the new one.
-        let forge = std::fs::read_to_string(self.folder.join(FORGE_FILE)).unwrap_or_default();
-        let is_in_use = |path: &Path| forge.contains(&format!("\"{}\"", path.display()));
+        // A relay's login alternates between the files `name` and `name.2`. A changed login goes into the file that the
+        // relay does not use, so the working login stays intact until `gate connect` accepts the new one.
+        let forge_config = std::fs::read_to_string(self.folder.join(FORGE_FILE)).unwrap_or_default();
+        let is_in_use = |path: &Path| forge_config.contains(&format!("\"{}\"", path.display()));
         let bytes = read(source)?;
         let first = self.folder.join(name);
         let second = self.folder.join(format!("{name}.2"));
         let is_same = |path: &Path| file::read_private(path).is_ok_and(|it| it == bytes);
         let takes_second = if is_in_use(&first) { !is_same(&first) } else { is_in_use(&second) && is_same(&second) };
-        self.plan(if takes_second { second } else { first }, bytes)
+        self.plan_file(if takes_second { second } else { first }, bytes)
     }
 
+    /// Sets `git_hosts`, and plans the files with which the service logs in to git servers.
     fn add_login(&mut self, arguments: &Install, role: PartyRole) -> Result<(), Failure> {
-        let (https, ssh) = arguments.protocols(role)?;
+        let (uses_https, uses_ssh) = arguments.protocols(role)?;
         let mut stored = |file: &Option<PathBuf>, is_used: bool, name| {
             file.as_ref().filter(|_| is_used).map(|it| self.login_file(it, name)).transpose()
         };
-        let login = Install {
-            token_file: stored(&arguments.token_file, https, "git.token")?,
-            ssh_key: stored(&arguments.ssh_key, ssh, "git-ssh.key")?,
-            authority: stored(&arguments.authority, https, "git-ca.pem")?,
+        let with_stored_logins = Install {
+            token_file: stored(&arguments.token_file, uses_https, "git.token")?,
+            ssh_key: stored(&arguments.ssh_key, uses_ssh, "git-ssh.key")?,
+            authority: stored(&arguments.authority, uses_https, "git-ca.pem")?,
             ..arguments.clone()
         };
-        self.git_hosts = login.git_hosts()?;
+        self.git_hosts = with_stored_logins.git_hosts()?;
         let settings: String = self.git_hosts.iter().map(|it| git_settings(it, role)).collect();
         let Some(home) = self.account.as_ref().map(|it| it.home.clone()) else {
-            // A verifier's own configuration names its login.
+            // Without an account, git's settings cannot be stored. That is no error if there are none, or for a
+            // verifier, which finds its login in its own configuration.
             if arguments.known_hosts.is_none() && (settings.is_empty() || role == PartyRole::Verifier) {
                 return Ok(());
             }
@@ -156,16 +171,19 @@ impl Service {
         Ok(())
     }
 
-    /// Whether the account can already read this file, which is on no disk.
+    /// Whether the file belongs to the account and is directly in `/run`. Such a file is in memory, and needs no copy.
     fn is_own_in_memory(&self, file: &Path) -> bool {
         file.parent() == Some(Path::new("/run")) && self.account.as_ref().is_some_and(|it| it.owns(file))
     }
 
+    /// Takes over the options for `gate connect`. The service's account must be able to read the files that they name,
+    /// so login files get planned copies, and the administrator's token is read into memory.
     fn add_connection(&mut self, options: &[String]) -> Result<(), Failure> {
         let mut words = options.iter().map(String::as_str);
         while let Some(word) = words.next() {
             let (option, value) = word.split_once('=').map_or((word, None), |(option, it)| (option, Some(it)));
-            let name = match option {
+            // `None` means that the word is passed on unchanged.
+            let copy_name = match option {
                 _ if self.account.is_none() => None,
                 "--token-file" => Some("git.token"),
                 "--ssh-key" => Some("git-ssh.key"),
@@ -174,7 +192,9 @@ impl Service {
                 ADMIN_TOKEN => Some(""),
                 _ => None,
             };
-            match name.and_then(|name| Some((name, value.or_else(|| words.next())?))) {
+            // The option's value follows the `=`, or else is the next word.
+            let name_and_source = copy_name.and_then(|name| Some((name, value.or_else(|| words.next())?)));
+            match name_and_source {
                 None => self.connect_options.push(word.to_owned()),
                 Some((_, source)) if option == ADMIN_TOKEN && self.is_own_in_memory(Path::new(source)) => {
                     self.connect_options.push(format!("{option}={source}"));
@@ -184,6 +204,7 @@ impl Service {
                 }
                 Some((name, source)) => {
                     let stored = self.login_file(Path::new(source), name)?;
+                    // A copied ssh key needs its public key beside it.
                     if option == "--ssh-key" && stored != absolute(Path::new(source))? {
                         self.copy(Path::new(&format!("{source}.pub")), format!("{}.pub", stored.display()))?;
                     }
@@ -194,13 +215,14 @@ impl Service {
         Ok(())
     }
 
-    /// The options of `gate connect`. The relay's account can read the administrator's token until the folder is dropped.
+    /// Returns the options for `gate connect`, and the temporary folder with the administrator's token, if there is
+    /// one. The relay's account can read the token until the caller drops that folder.
     pub(super) fn connection(&self) -> Result<(Vec<String>, Option<TempDir>), Failure> {
         let mut options = self.connect_options.clone();
         let (Some(account), Some(token)) = (&self.account, &self.admin_token) else {
             return Ok((options, None));
         };
-        // A running relay has another /tmp.
+        // A running relay has a private /tmp, so it cannot see the token, although it has the same account.
         let folder = tempfile::tempdir_in("/tmp")
             .and_then(|it| std::fs::set_permissions(it.path(), Permissions::from_mode(0o711)).map(|()| it))
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create a folder in /tmp: {error}")))?;
@@ -234,7 +256,7 @@ impl Service {
             .collect()
     }
 
-    /// Creates folders and files with their owner. Returns the changed ones.
+    /// Creates the service's folders and the planned files, and gives them to the account. Returns the changed paths.
     pub(super) fn prepare(&self) -> Result<Vec<PathBuf>, Failure> {
         let mut written = Vec::new();
         if let Some(account) = &self.account {
@@ -253,9 +275,12 @@ impl Service {
         }
         for (path, bytes) in &self.files {
             let account = self.account.as_ref();
-            if file::read_private(path).is_ok_and(|it| it == *bytes) && account.is_none_or(|it| it.owns(path)) {
+            let is_up_to_date =
+                file::read_private(path).is_ok_and(|it| it == *bytes) && account.is_none_or(|it| it.owns(path));
+            if is_up_to_date {
                 continue;
             }
+            // The service could have put a link into a folder that it owns, so only its own account writes there.
             if let Some(account) = account.filter(|it| it.owns(&self.folder) || path.starts_with(&it.home)) {
                 account.store(path, bytes)?;
             } else {
@@ -291,15 +316,20 @@ fn read(source: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
     Ok(Zeroizing::new(bytes.to_vec()))
 }
 
-/// Git's settings for one server. Unlike git's helper `store`, this helper keeps a token that the server rejects once.
+/// Returns the sections of a git configuration that log in to one server.
+///
+/// The token comes from an inline credential helper, because git's helper `store` would erase the token as soon as the
+/// server rejects it once.
 pub(crate) fn git_settings(host: &GitHost, role: PartyRole) -> String {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"));
-    let word = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
+    let shell_quoted = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
+    // The URL up to its third slash, such as `https://example.com`.
     let server = quoted(&host.prefix.split('/').take(3).collect::<Vec<_>>().join("/"));
-    let token = format!("$(tr -d '[:space:]' <{})", word(&host.token_file));
+    let token = format!("$(tr -d '[:space:]' <{})", shell_quoted(&host.token_file));
     let helper = format!(r#"!f() {{ printf 'username=x-access-token\npassword=%s\n' "{token}"; }}; f"#);
-    let mut ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i {}", word(&host.ssh_key));
-    // Each check connects at least three times. A sandbox does not see the home folder.
+    let mut ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i {}", shell_quoted(&host.ssh_key));
+    // A runner connects at least three times for each check, so it keeps its ssh connection open. The control socket is
+    // in the home folder, which the sandbox of a check cannot see.
     if role == PartyRole::Runner {
         ssh = format!("{ssh} {KEEP_SSH_CONNECTION} -o ControlPath=~/.ssh-%C");
     }

@@ -1,5 +1,5 @@
-//! `--grow`: checks that an act leads from one server to separate servers. The journal cannot, because it knows only the
-//! names of failure domains.
+//! `--grow`: checks that a drafted act really moves the organism from one server to separate servers. The journal
+//! cannot check this, because it knows only the names of failure domains, and not which parties share a server.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use crate::found::configs::Addresses;
 pub(super) fn check_separate(roster: &RosterV1, addresses: &Addresses) -> Result<(), Failure> {
     let node_hosts = Vec::from_iter(addresses.nodes.values().map(|it| host(it)));
     let has_most_nodes = |server: &&str| 2 * node_hosts.iter().filter(|it| *it == server).count() >= node_hosts.len();
+    // The distinct pairs of a verifier's server and its failure domain.
     let places =
         BTreeSet::from_iter(roster.verifiers.iter().map(|it| {
             (addresses.verifiers.get(it.verifier_id.as_str()).map(|address| host(address)), &it.failure_domain)
