@@ -1,4 +1,7 @@
-//! Pushes to a gated repository, and reads the gate's answer from git's output.
+//! Pushes to a repository behind a git gate, and reads the gate's answer from git's output.
+//!
+//! There are two kinds of push. Agents and services call `store` to put a candidate, a log or evidence under a ref that
+//! never moves. `landing` moves a protected branch, after the journal has committed an intent for that move.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
@@ -15,24 +18,26 @@ use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
 /// The subject that signs for a pushed object, and the scope of its signature.
 pub(crate) type Seal<'a> = (&'a Signer, Scope);
 
-/// The object that a ref of the remote repository points to.
+/// The object that a ref of the remote repository points to. `None` if the repository has no such ref.
 pub(crate) fn remote_head(
     git: &Git,
     remote: &str,
     reference: &str,
     format: ObjectFormat,
 ) -> Result<Option<ObjectId>, Failure> {
-    // Git applies a pattern only after it has received all refs, and a forge has one for each past pull request.
-    let kind = reference.starts_with("refs/heads/").then_some("--heads");
+    // For a branch, ask only for the branches. Git applies a pattern only after it has received all refs, and a forge
+    // has a ref for each past pull request.
+    let only_heads = reference.starts_with("refs/heads/").then_some("--heads");
     let arguments =
-        Vec::from_iter(["ls-remote"].into_iter().chain(kind).chain(["--end-of-options", remote, reference]));
+        Vec::from_iter(["ls-remote"].into_iter().chain(only_heads).chain(["--end-of-options", remote, reference]));
     let listed = git.for_remote().run(&arguments).map_err(unreachable)?;
     let text = String::from_utf8_lossy(&listed);
     let exact = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, name)| *name == reference);
     Ok(exact.and_then(|(id, _)| ObjectId::parse(id, format)))
 }
 
-/// Nothing was sent yet. So a failure without a better explanation counts as temporary.
+/// Converts an error of `git ls-remote` into a failure. That command changes nothing, so an error without a better
+/// explanation is treated as temporary.
 fn unreachable(error: GitError) -> Failure {
     match error {
         GitError::Failed { stderr, .. } => GitError::Unreached { obstacle: Obstacle::Silence, reason: stderr }.into(),
@@ -55,7 +60,8 @@ impl Stored {
         Stored { reference: format!("{CANDIDATES}{commit}"), object: commit.clone() }
     }
 
-    /// Writes a blob. Its ref is below `folder`, and its digest names it.
+    /// Writes `bytes` as a blob into the local repository. The name of its ref is `folder`, followed by the digest of
+    /// the bytes.
     pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<Stored, GitError> {
         let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
         let id = hex::decode(id.trim_ascii()).ok().and_then(|it| ObjectId::of_bytes(&it));
@@ -63,13 +69,15 @@ impl Stored {
         Ok(Stored { reference: format!("{folder}{}", Digest::of(bytes)), object })
     }
 
+    /// Whether the remote repository already has this ref, with this object.
     fn exists(&self, git: &Git, remote: &Remote) -> Result<bool, Failure> {
         let (_, format) = ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
         Ok(remote_head(git, &remote.address, &self.reference, format)?.as_ref() == Some(&self.object))
     }
 }
 
-/// Creates refs unless they exist, each signed by a subject.
+/// Creates refs in the remote repository. A ref that already has its object is no error. For each ref, the push carries
+/// a statement that `signer` has signed.
 pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
     let update = |it: &Stored| {
         let statement = CandidatePushV1 { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
@@ -88,7 +96,8 @@ pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope)
             }
         }
         _ if failure.code == ExitCode::Unavailable => Err(failure),
-        // A gate of an earlier build takes one ref at a time. This also tells which ref is refused.
+        // Push each ref by itself, because a gate of an earlier build accepts only one ref in a push. Separate pushes
+        // also reveal which ref is refused.
         _ => refs.chunks(1).try_for_each(|it| store(git, remote, it, (signer, scope))),
     }
 }
@@ -104,14 +113,15 @@ pub(crate) fn landing(
     push(git, remote, &[(format!("{INTENT_OPTION}{intent}"), commit.clone(), reference.to_owned())])
 }
 
-/// Whether a later push can succeed. A leader can show a COMMIT and die before its followers apply it. The gate then
-/// finds none until the next election.
+/// Whether a later push can succeed after this failure. That includes a COMMIT that the gate has not seen: a leader can
+/// report a COMMIT and die before its followers apply it. The gate then finds no COMMIT until the next election.
 pub(crate) fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.code, ExitCode::Unavailable | ExitCode::Indeterminate)
         || failure.cause == Some(FailureCause::CommitNotSeen)
 }
 
-/// Pushes objects to refs, each with its option. A failure names the first ref.
+/// Sends all updates in one push. An update is a push option for the gate, an object, and the ref that is to point to
+/// the object. The text of a failure names only the first ref.
 fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Result<(), Failure> {
     let Some((.., reference)) = updates.first() else {
         return Ok(());
@@ -119,7 +129,7 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     let fixed =
         ["-c", "push.followTags=false", "push", "--porcelain", "--no-verify", "--no-signed", "--recurse-submodules=no"];
     let mut arguments = Vec::from(fixed.map(str::to_owned));
-    // Git then runs each hook only once.
+    // With `--atomic`, git runs each hook only once for all refs.
     arguments.extend((updates.len() > 1).then(|| "--atomic".to_owned()));
     arguments.extend(updates.iter().flat_map(|(option, ..)| ["-o".to_owned(), option.clone()]));
     arguments.extend(["--end-of-options", remote].map(str::to_owned));
@@ -159,13 +169,15 @@ fn is_cut_off(messages: &str) -> bool {
     !has_reason && (has("hung up unexpectedly") || has("unexpected disconnect"))
 }
 
-/// The failure that a push would have, for a ref that the gate's service moves itself.
+/// Converts a gate's error into the failure that a push would have returned. The gate's service needs this when it
+/// moves a ref itself, without a push.
 pub(crate) fn gate_failure(error: GateError, reference: &str) -> Failure {
     let code = if let GateError::Refused(refused) = &error { Some(refused.code()) } else { None };
-    of_gate(redlatch_base::exit::Failure::from(error).into(), code, reference)
+    attribute_to_gate(redlatch_base::exit::Failure::from(error).into(), code, reference)
 }
 
-fn of_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Failure {
+/// Says in the failure's text that it comes from the git gate, and sets its refusal and cause from the gate's code.
+fn attribute_to_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Failure {
     Failure {
         refusal: refusal_code.and_then(|it| it.parse().ok()),
         cause: (refusal_code == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
@@ -174,15 +186,16 @@ fn of_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Fai
     }
 }
 
-/// Turns the gate's lines, or else git's, into a failure.
+/// Converts the output of a failed push into a failure. Uses the gate's error line if there is one, and otherwise git's
+/// own messages.
 pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
     // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
     // lines.
     let hook_lines = messages.lines().filter_map(|line| line.strip_prefix("remote:"));
     let hook_lines: Vec<String> = hook_lines.map(|line| escape::line(line.trim())).collect();
-    let after = |mark: &'static str| {
+    let lines_after = |prefix: &'static str| {
         let lines = hook_lines.iter();
-        lines.filter_map(move |line| line.strip_prefix(mark))
+        lines.filter_map(move |line| line.strip_prefix(prefix))
     };
     let kinds = [
         ("refused ", ExitCode::Refused),
@@ -190,12 +203,12 @@ pub(crate) fn push_failure(messages: &str, reference: &str) -> Failure {
         ("indeterminate ", ExitCode::Indeterminate),
         ("failed ", ExitCode::Error),
     ];
-    for line in after("error: ") {
+    for line in lines_after("error: ") {
         for (kind, code) in kinds {
             if let Some(rest) = line.strip_prefix(kind) {
-                let word = rest.split([':', ' ']).next().filter(|_| code == ExitCode::Refused);
-                let failure = of_gate(Failure::new(code, line), word, reference);
-                return match after("hint: ").next() {
+                let refusal_code = rest.split([':', ' ']).next().filter(|_| code == ExitCode::Refused);
+                let failure = attribute_to_gate(Failure::new(code, line), refusal_code, reference);
+                return match lines_after("hint: ").next() {
                     Some(hint) => failure.hint(hint),
                     None => failure,
                 };

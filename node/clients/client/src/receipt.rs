@@ -1,4 +1,6 @@
-//! Fetches a receipt from the cluster, and verifies one with only two files.
+//! Fetches a journal receipt from the nodes, and verifies a receipt offline.
+//!
+//! A receipt proves that the journal contains one leaf. Verifying needs only two files: the receipt and a trust policy.
 
 use std::path::Path;
 use std::time::Duration;
@@ -70,7 +72,8 @@ impl Client {
             LeafOf::Position(position) => At::Position(position),
         };
         if client.has_dev_ended() {
-            // Fails at once, where the receipt would take all of `wait`.
+            // `redlatch dev` has ended, so probably no node runs. Asking for the status then fails at once, while
+            // asking for the receipt would fail only after all of `wait`.
             client.signed_status().await?;
         }
         let receipt = client.nodes.receipt(at, wait.min(TIME_LIMIT_MAX)).await?;
@@ -78,10 +81,11 @@ impl Client {
     }
 }
 
-/// Verifies the receipt in a file with the trust policy in another one. Asks no node.
+/// Verifies a receipt file against a trust policy file. Asks no node.
 ///
 /// # Errors
-/// [`Failure`] if a file cannot be read, or if the policy is not valid. The inner error rejects the receipt.
+/// [`Failure`] if a file cannot be read, or if the policy is not valid. The inner error says why the receipt is
+/// rejected.
 ///
 /// # Examples
 /// ```
@@ -113,6 +117,7 @@ pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(Verified, Op
     judge(&tidied(&text::decode(bytes).map_err(invalid)?), policy)
 }
 
+/// Builds the answer that describes a verified receipt.
 fn valid(verified: &Verified, event: Option<&Event>) -> Valid {
     let group = match verified.required_signers {
         RequiredSigners::Quorum => "quorum",
@@ -139,7 +144,8 @@ fn tidied(text: &str) -> String {
     lines.map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-/// What a receipt proves, or why it is rejected.
+/// Verifies the text of a receipt. Returns what the receipt proves, and the event in its leaf. The event is `None` if
+/// this build cannot decode the leaf.
 pub fn judge(text: &str, policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
     let verdict = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from).and_then(|receipt| {
         let event = Event::from_canonical(&receipt.leaf).ok();

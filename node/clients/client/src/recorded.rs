@@ -1,7 +1,9 @@
-//! The development organism that `redlatch dev` has recorded in a clone.
+//! Finds the development organism that belongs to a git clone, so that commands in the clone need no `--dir`.
 //!
-//! The record is two keys in the clone's local git configuration. Git never copies that file, so a cloned repository
-//! cannot name an organism. Linked worktrees share it. A clone without a record asks the account's [`KnownOrganisms`].
+//! `redlatch dev` writes a *record* into the clone: two keys in its local git configuration. Git never copies that
+//! file, so the author of a repository cannot choose the organism for those who clone it. Linked worktrees share the
+//! file.
+//! For a clone without a record, the organism is looked up in the account's [`KnownOrganisms`].
 
 mod known;
 
@@ -24,8 +26,8 @@ const FOLDER_KEY: &str = "redlatch.dir";
 const GENESIS_KEY: &str = "redlatch.genesis";
 const GENESIS_FILE: &str = "genesis.cbor";
 
-/// Whether a variable names an organism. Such a variable wins over the record. Variables alone can configure a client,
-/// and then one of them names the genesis.
+/// Whether an environment variable selects an organism. Such a variable overrides the record. `REDLATCH_GENESIS` is
+/// included because a client can be configured with variables alone, without a folder or a file.
 pub fn is_configured_by_variable() -> bool {
     ["REDLATCH_DIR", config::ENV_FILE, "REDLATCH_GENESIS"].into_iter().any(|it| environment::variable(it).is_some())
 }
@@ -45,15 +47,17 @@ impl CloneRecord {
         is_own.then(|| CloneRecord(Git::in_folder(top).with("GIT_DIR", ".git")))
     }
 
-    /// The recorded folder, whatever it contains today.
+    /// The folder in the record. Does not check that the folder still contains the organism.
     pub fn folder(&self) -> Option<PathBuf> {
         folder_in(&self.settings())
     }
 
-    /// The folder of the recorded organism, or else that of the organism for the clone's `origin`.
+    /// The folder of the recorded organism. Without a record, the folder of the known organism that matches the clone's
+    /// `origin`. `None` if there is no such organism either.
     ///
     /// # Errors
-    /// [`Failure`] if the recorded folder has no organism any more, or has another organism. Also if the origin has several.
+    /// [`Failure`] if the recorded folder contains no organism any more, or a different one. Also if several known
+    /// organisms match the origin.
     pub fn organism(&self) -> Option<Result<PathBuf, Failure>> {
         self.organism_among(KnownOrganisms::of_account().as_ref())
     }
@@ -78,7 +82,7 @@ impl CloneRecord {
         Some(Err(Failure::usage(text).hint(hint)))
     }
 
-    /// Records the organism in this folder, in place of an earlier one.
+    /// Records that the clone uses the organism in the folder `organism`. Replaces an earlier record.
     pub fn write(&self, organism: &Path) -> Result<(), Failure> {
         let folder = organism.canonicalize().map_err(file::FileError::io("find", organism))?;
         let genesis = file::digest_file(&folder.join(GENESIS_FILE))?.to_string();
@@ -89,7 +93,8 @@ impl CloneRecord {
         Ok(())
     }
 
-    /// The record and the origin, from one call of git. Each is its key, a line feed, its value and a zero byte.
+    /// Reads the record's keys and the URL of `origin` with one call of git. In the result, each setting consists of
+    /// its key, a line feed, its value and a zero byte.
     fn settings(&self) -> Vec<u8> {
         let list =
             ["config", "--local", "--no-includes", "--null", "--get-regexp", r"^redlatch\.|^remote\.origin\.url$"];
@@ -102,6 +107,7 @@ fn value_in<'a>(settings: &'a [u8], key: &str) -> Option<&'a [u8]> {
     settings.rsplit(|it| *it == 0).find_map(|it| it.strip_prefix(key.as_bytes())?.strip_prefix(b"\n"))
 }
 
+/// The recorded folder. `None` if the key is missing, or if its path is not absolute.
 fn folder_in(settings: &[u8]) -> Option<PathBuf> {
     Some(PathBuf::from(OsStr::from_bytes(value_in(settings, FOLDER_KEY)?))).filter(|it| it.is_absolute())
 }

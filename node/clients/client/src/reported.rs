@@ -1,33 +1,37 @@
-//! Classifies what nodes, the sentinel and the journal report only as text. Released builds write these texts.
+//! Recognises known causes in the reasons and notes that nodes, the sentinel and the journal report only as text.
+//!
+//! The client uses the result to explain a failed intent or an unhealthy node. Released builds write these texts, so
+//! the phrases here must keep matching them.
 
 use redlatch_types::Refusal;
 
 use crate::failure::FailureCause;
 
-/// The cause in the sentinel's reason for a verdict, or in the stored reason of a withdrawal. The first match counts.
+/// Finds the cause in the sentinel's reason for a verdict, or in the stored reason of a withdrawal. If the reason
+/// contains several of the phrases, the first phrase in the list decides.
 pub(crate) fn cause_in(reason: &str) -> Option<FailureCause> {
-    let own = |cause: FailureCause| (cause.words(), cause);
-    let signs = [
+    let by_own_words = |cause: FailureCause| (cause.words(), cause);
+    let phrases = [
         ("is in a forbidden resource", FailureCause::ResourceForbidden),
         ("is not in an allowed resource", FailureCause::ResourceForbidden),
-        own(FailureCause::Stopped),
+        by_own_words(FailureCause::Stopped),
         ("RED covers the intent", FailureCause::Stopped),
-        own(FailureCause::EpochEnded),
+        by_own_words(FailureCause::EpochEnded),
         ("an epoch that has ended", FailureCause::EpochEnded),
-        own(FailureCause::BranchMoved),
-        own(FailureCause::AlreadyLanded),
-        own(FailureCause::CanarySpent),
-        own(FailureCause::GrantEnded),
-        own(FailureCause::Reserved),
+        by_own_words(FailureCause::BranchMoved),
+        by_own_words(FailureCause::AlreadyLanded),
+        by_own_words(FailureCause::CanarySpent),
+        by_own_words(FailureCause::GrantEnded),
+        by_own_words(FailureCause::Reserved),
         ("pieces of evidence", FailureCause::EvidenceMissing),
         (" has more than ", FailureCause::RateLimited),
-        own(FailureCause::GreenWithheld),
-        own(FailureCause::SentinelSilent),
-        own(FailureCause::StopPathUntested),
-        own(FailureCause::VerifiersOffline),
-        own(FailureCause::ReceiptsMissing),
+        by_own_words(FailureCause::GreenWithheld),
+        by_own_words(FailureCause::SentinelSilent),
+        by_own_words(FailureCause::StopPathUntested),
+        by_own_words(FailureCause::VerifiersOffline),
+        by_own_words(FailureCause::ReceiptsMissing),
     ];
-    signs.into_iter().find(|(sign, _)| reason.contains(sign)).map(|(_, cause)| cause)
+    phrases.into_iter().find(|(phrase, _)| reason.contains(phrase)).map(|(_, cause)| cause)
 }
 
 /// The refusal code in a reason, if it has one.

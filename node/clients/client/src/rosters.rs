@@ -5,8 +5,9 @@
 //! ```
 //!
 //! A roster lists the organism's nodes and verifiers. Each change has a receipt, which the previous roster has signed.
+//! Such a receipt is a *link* of the chain. Clients and executors read the file when they start.
 //! The file is not trusted: every receipt is verified again from the genesis on. The stored chain never gets shorter,
-//! so nobody can make this host return to nodes that were removed.
+//! so an attacker cannot make this host return to nodes that were removed.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -23,7 +24,7 @@ use redlatch_types::{Bytes, Canonical, OrganismId};
 
 /// Name of the file in the state folder.
 pub const FILE: &str = "rosters";
-/// Locked while the file is replaced.
+/// Name of the lock file. A writer locks it while replacing the file of rosters.
 const LOCK: &str = "rosters.lock";
 
 /// The content of the file.
@@ -78,15 +79,16 @@ pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> R
     file::create_private_folder(folder)?;
     let _held = lock(&folder.join(LOCK))?;
     let mut stored = read(folder, genesis)?;
-    let mut longer = false;
+    let mut has_grown = false;
     for link in roster_chain.links() {
-        // A different link at the same place means a fork. Never overwrite the stored one.
+        // This fails if a different link is stored at the same position. That means a fork, and the stored link must
+        // never be overwritten.
         let step = stored
             .add_link_among(link, roster_chain.links())
             .map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
-        longer |= step == redlatch_types::roster_chain::Step::Next;
+        has_grown |= step == redlatch_types::roster_chain::Step::Next;
     }
-    if !longer {
+    if !has_grown {
         return Ok(());
     }
     let links = stored.links().iter();
@@ -114,8 +116,8 @@ pub fn lock(path: &Path) -> Result<File, Failure> {
     Ok(file)
 }
 
-/// Gives a file created by root to the owner of its folder. Git runs a gate's hooks as that account, which needs the
-/// file.
+/// If root owns the file, makes the owner of the folder its owner. Git runs a gate's hooks as the folder's owner, and
+/// the hooks need the file.
 fn give_to_owner(path: &Path) -> Result<(), FileError> {
     let give = || -> io::Result<()> {
         let folder = path.parent().map(fs::metadata).transpose()?;

@@ -1,4 +1,6 @@
-//! Finds credentials in the output of a program. Pure.
+//! Masks credentials in the output of a program. Runners and effectors use it. It does no I/O.
+//!
+//! A *form* of a credential is one way in which a program may print it: unchanged, one line of it, or encoded.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +10,7 @@ use zeroize::Zeroizing;
 
 /// What is shown in place of a credential.
 pub const MASK: &[u8] = b"[masked]";
-/// A shorter part of a credential is not masked by itself.
+/// A form with fewer bytes than this, such as a short line of a credential, is not masked.
 const PART_BYTES_MIN: usize = 8;
 
 /// Each credential, in each form that is masked.
@@ -20,7 +22,7 @@ pub fn forms<'a>(secrets: impl Iterator<Item = &'a str>) -> Vec<Zeroizing<Vec<u8
 /// A credential as it is, each of its lines, and its usual encodings.
 fn forms_of(secret: &str) -> Vec<String> {
     let json = serde_json::Value::from(secret).to_string();
-    let in_url = |it: u8| {
+    let percent_encode = |it: u8| {
         if it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
             char::from(it).to_string()
         } else {
@@ -30,11 +32,12 @@ fn forms_of(secret: &str) -> Vec<String> {
     let mut forms = vec![
         secret.to_owned(),
         json[1..json.len() - 1].to_owned(),
-        secret.bytes().map(in_url).collect(),
+        secret.bytes().map(percent_encode).collect(),
         hex::encode(secret),
     ];
     forms.extend(secret.lines().map(|it| it.trim().to_owned()));
-    // In a longer text, such as `user:password`, the credential can begin at any of three offsets.
+    // Base64 encodes groups of three bytes. In a longer text, such as `user:password`, the credential can begin at any
+    // offset within a group. So encode its whole groups for each of the three offsets.
     for rest in (0..3).filter_map(|it| secret.as_bytes().get(it..)) {
         let whole_groups = &rest[..rest.len() / 3 * 3];
         forms.extend([BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)));
@@ -46,7 +49,7 @@ fn forms_of(secret: &str) -> Vec<String> {
 #[derive(Clone, Default)]
 pub struct Masker {
     forms: Vec<Zeroizing<Vec<u8>>>,
-    /// The last bytes, if a credential begins like them.
+    /// The end of the output so far. It is held back because it may be the beginning of a credential.
     pending: Vec<u8>,
 }
 
@@ -56,7 +59,8 @@ impl Masker {
         Masker { forms: forms(secrets), pending: Vec::new() }
     }
 
-    /// Takes the next bytes, and returns those that can be shown now.
+    /// Takes the next bytes of the output, and returns the masked bytes that can be shown now. If `is_last` is set, the
+    /// output ends here, and nothing is held back.
     pub fn push(&mut self, bytes: &[u8], is_last: bool) -> Vec<u8> {
         if self.forms.is_empty() {
             return bytes.to_vec();

@@ -4,7 +4,11 @@
 //!   nodes ══ signed head, leaves ══▶ save ──▶ folder ──▶ verify: decide every leaf again, compare with the head
 //! ```
 //!
-//! Only the journal is saved. The stores of verifiers, sentinel and actuator must never go back in time.
+//! `redlatch snapshot` uses this module. To *decide a leaf again* is to replay it through the journal's rules. A backup
+//! is replayed when it is saved, and an export is not.
+//!
+//! Only the journal is saved. The stores of verifiers, sentinel and actuator get no backup, because they must never
+//! return to an earlier state.
 
 pub mod folder;
 mod list;

@@ -25,7 +25,7 @@ pub struct Tail {
     last_message: Monotonic,
 }
 
-/// Result of waiting for the next leaf.
+/// The result of waiting for the next leaf.
 pub enum Next {
     /// The next leaf.
     Leaf(JournalLeaf),
@@ -36,7 +36,7 @@ pub enum Next {
 }
 
 impl Tail {
-    /// Starts at position `next`. Uses its own choice of node, independent of other users of `nodes`.
+    /// Starts at position `next`. When this reader switches to another node, other users of `nodes` are not affected.
     pub fn new(nodes: &Nodes, next: u64) -> Tail {
         Tail { nodes: nodes.with_own_preference(), next, follow: true, stream: None, last_message: Monotonic::now() }
     }
@@ -51,7 +51,7 @@ impl Tail {
         self.next
     }
 
-    /// The next leaf, or `None` if there is none until `until`.
+    /// The next leaf, or `None` if no leaf arrives before the deadline `until`.
     ///
     /// # Errors
     /// [`Failure`] for an error that a retry cannot fix.
@@ -68,22 +68,22 @@ impl Tail {
     /// # Errors
     /// [`Failure`] for an error that a retry cannot fix.
     pub async fn poll(&mut self, until: Monotonic) -> Result<Next, Failure> {
-        let mut silence = None;
+        let mut last_outage = None;
         loop {
             let left = until.since(Monotonic::now());
             if left.is_zero() {
-                return Ok(silence.map_or(Next::Nothing, Next::Silence));
+                return Ok(last_outage.map_or(Next::Nothing, Next::Silence));
             }
             let stream = match &mut self.stream {
                 Some(stream) => stream,
                 None => match self.nodes.journal(self.next, self.follow, left).await {
                     Ok(stream) => {
                         self.last_message = Monotonic::now();
-                        silence = None;
+                        last_outage = None;
                         self.stream.insert(stream)
                     }
                     Err(error @ CallError::Unavailable(_)) => {
-                        silence = Some(error);
+                        last_outage = Some(error);
                         world::sleep(RETRY_PAUSE.min(left)).await;
                         continue;
                     }
@@ -99,8 +99,11 @@ impl Tail {
                 }
                 // The end of the journal, and new leaves are not wanted.
                 Ok(Ok(None)) if !self.follow => return Ok(Next::Nothing),
+                // The caller's deadline has passed.
                 Err(_) if left <= silence_left => return Ok(Next::Nothing),
+                // The node has sent nothing for `SILENCE_TIMEOUT`.
                 Err(_) => self.switch_node(),
+                // The stream has ended or failed.
                 Ok(_) => {
                     self.switch_node();
                     world::sleep(RETRY_PAUSE.min(left)).await;

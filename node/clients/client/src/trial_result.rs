@@ -1,4 +1,6 @@
-//! The result of a check's trial. A runner produces it, and the status of a development organism repeats its warnings.
+//! The result of a check's *trial*, which tests that the check passes on the branch and fails on broken sources.
+//!
+//! A runner produces the result. A development organism stores it, and repeats its warnings in its status.
 
 use std::path::Path;
 
@@ -11,7 +13,7 @@ use crate::failure::Failure;
 /// The file in a development organism that has the last [`Trial`].
 pub const FILE: &str = "trial.json";
 
-/// How a further line of a trial's text begins if it is a warning.
+/// The prefix of each line of a trial's text that is a warning.
 pub(crate) const WARNING: &str = "WARNING: ";
 
 /// The last line of a trial's text if the command has run in an overlay.
@@ -25,7 +27,8 @@ pub struct Trial {
     /// What the trial has shown.
     #[serde(with = "Verdict")]
     pub verdict: TrialVerdict,
-    /// The same for people. Further lines are the protection and warnings, or the end of a log.
+    /// The verdict in words, for people. Further lines describe how the tests are protected and give warnings, or show
+    /// the end of the log.
     pub text: String,
 }
 
@@ -48,7 +51,7 @@ impl Trial {
     /// The verdict, if the trial has run exactly this check.
     ///
     /// # Errors
-    /// [`Failure`] for another check.
+    /// [`Failure`] if the trial has run a different definition of the check.
     pub fn verdict_on(&self, check: &CheckV1) -> Result<TrialVerdict, Failure> {
         if self.check != check.digest().to_string() {
             return Err(Failure::usage("the rules have changed during the trial; repeat the command"));

@@ -1,7 +1,9 @@
-//! The development organisms of this account, so that another clone of a repository finds its organism.
+//! Lists the development organisms of this user account, so that a clone without a record can find its organism.
 //!
-//! Each organism has one private file. A clone fits if its `origin` is an address of the organism's repository, and if
-//! it has the repository's first commit. Equal history alone is not enough, because forks and templates share theirs.
+//! `redlatch dev` adds one private file, an *entry*, for each organism. An entry lists the *addresses* of the
+//! organism's repository, which are digests of its URLs and paths. A clone *fits* an entry if its `origin` is one of
+//! these addresses, and if it contains the repository's first commit. Equal history alone is not enough, because forks
+//! and templates share their history with other repositories.
 
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -24,9 +26,9 @@ pub struct KnownOrganisms(pub(super) PathBuf);
 struct Entry {
     folder: PathBuf,
     genesis: String,
-    /// Digests, because a URL can contain a password.
+    /// The URLs and paths of the repository. They are stored as digests, because a URL can contain a password.
     addresses: Vec<String>,
-    /// Absent if this machine has no copy of the repository.
+    /// The repository's root commit. `None` if this machine has no copy of the repository.
     first_commit: Option<String>,
 }
 
@@ -38,15 +40,15 @@ impl KnownOrganisms {
         Some(KnownOrganisms(states.join("redlatch/organisms")))
     }
 
-    /// Lists an organism that is made for `repo`, a path or a URL, and has its protected copy in `copy`. Removes the
-    /// entries of organisms that are gone.
+    /// Adds an organism to the list, and removes the entries of organisms that are gone. `repo` is the path or URL of
+    /// the repository for which the organism was created. `copy` is the organism's protected copy of that repository.
     ///
     /// # Errors
     /// [`Failure`] if the list cannot be written, or if another account could change it or the organism.
     pub fn add(&self, organism: &Path, repo: &str, copy: &Path) -> Result<(), Failure> {
         let folder = organism.canonicalize().map_err(FileError::io("find", organism))?;
         file::create_private_folder(&self.0)?;
-        if let Some(shared) = [&self.0, &folder].into_iter().find(|it| !is_own(it)) {
+        if let Some(shared) = [&self.0, &folder].into_iter().find(|it| !is_writable_only_by_account(it)) {
             return Err(Failure::usage(format!("another account can write to {}", shared.display())));
         }
         for (path, _) in self.entries().filter(|(_, it)| !it.folder.join(GENESIS_FILE).exists()) {
@@ -56,9 +58,9 @@ impl KnownOrganisms {
         let roots = ["rev-list", "-1", "--max-parents=0", "HEAD"];
         let first_commit = copy.as_deref().and_then(|it| Git::of_directory(it).line(&roots).ok());
         let clone = Git::in_folder(Path::new(repo));
-        // The path may hold another project by now.
-        let is_same = first_commit.as_deref().is_some_and(|it| has_commit(&clone, it));
-        let origin = clone.line(&["config", "--local", "remote.origin.url"]).ok().filter(|_| is_same);
+        // Use the origin of `repo` only if `repo` has the first commit. The path may hold another project by now.
+        let is_same_project = first_commit.as_deref().is_some_and(|it| has_commit(&clone, it));
+        let origin = clone.line(&["config", "--local", "remote.origin.url"]).ok().filter(|_| is_same_project);
         let addresses = [
             address(Path::new("."), repo),
             origin.and_then(|it| address(Path::new(repo), &it)),
@@ -87,10 +89,10 @@ impl KnownOrganisms {
 
     /// The entries that no other account can have written, each with its file.
     fn entries(&self) -> impl Iterator<Item = (PathBuf, Entry)> {
-        let files = std::fs::read_dir(&self.0).ok().filter(|_| is_own(&self.0));
+        let files = std::fs::read_dir(&self.0).ok().filter(|_| is_writable_only_by_account(&self.0));
         let paths = files.into_iter().flatten().flatten().map(|it| it.path());
         // A name with a dot belongs to a write that has not finished.
-        paths.filter(|it| it.extension().is_none() && is_own(it)).filter_map(|path| {
+        paths.filter(|it| it.extension().is_none() && is_writable_only_by_account(it)).filter_map(|path| {
             let entry: Entry = serde_json::from_slice(&file::read_private(&path).ok()?).ok()?;
             Some((path, entry))
         })
@@ -100,28 +102,31 @@ impl KnownOrganisms {
 impl Entry {
     /// Whether the folder still belongs to this account, and has the same organism.
     fn is_current(&self) -> bool {
-        is_own(&self.folder)
+        is_writable_only_by_account(&self.folder)
             && self.folder.canonicalize().is_ok_and(|it| it == self.folder)
             && file::digest_file(&self.folder.join(GENESIS_FILE)).is_ok_and(|it| it.to_string() == self.genesis)
     }
 
-    /// Whether a clone from one of the addresses is the same project. Paths are reused, so only a URL can do without
-    /// the first commit.
+    /// Whether a clone may use this organism. The caller has checked that `origin` is one of the entry's addresses.
+    ///
+    /// The clone must contain the first commit, because a path can be reused for another project. If `origin` is a URL,
+    /// that test is skipped for a shallow clone, and for an entry without a first commit.
     fn fits(&self, clone: &Git, origin: &str) -> bool {
         let is_remote = host_and_path(origin).is_some();
-        let is_same = match &self.first_commit {
+        let is_same_project = match &self.first_commit {
             Some(commit) => has_commit(clone, commit) || (is_remote && clone.is_shallow()),
             None => is_remote,
         };
-        // The first clone has a record of its own, unless the user has removed it.
+        // A clone whose own path is among the addresses does not fit. The clone for which the organism was created has
+        // a record, and gets here only if the user has removed that record.
         let common = clone.line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
-        let own = common.ok().and_then(|it| local_address(Path::new(&it)));
-        is_same && own.is_some_and(|it| !self.addresses.contains(&it))
+        let clone_address = common.ok().and_then(|it| local_address(Path::new(&it)));
+        is_same_project && clone_address.is_some_and(|it| !self.addresses.contains(&it))
     }
 }
 
-/// Whether only this account can write to a file or folder. A link does not count.
-fn is_own(path: &Path) -> bool {
+/// Whether only this account can write to a file or folder. Always `false` for a symbolic link.
+fn is_writable_only_by_account(path: &Path) -> bool {
     let account = rustix::process::geteuid().as_raw();
     path.symlink_metadata().is_ok_and(|it| !it.is_symlink() && it.uid() == account && it.mode() & 0o022 == 0)
 }
@@ -130,7 +135,7 @@ fn has_commit(git: &Git, id: &str) -> bool {
     git.run(&["cat-file", "-e", id]).is_ok()
 }
 
-/// One digest for all spellings of a repository's URL or path. A relative path begins in `base`.
+/// One digest for all spellings of a repository's URL or path. A relative path is resolved against `base`.
 fn address(base: &Path, url: &str) -> Option<String> {
     match host_and_path(url) {
         Some(remote) => Some(Digest::of(format!("remote {remote}").as_bytes()).to_string()),
@@ -138,6 +143,8 @@ fn address(base: &Path, url: &str) -> Option<String> {
     }
 }
 
+/// The address of a repository on this machine. A work tree and its `.git` folder have the same address. `None` if the
+/// path does not exist.
 fn local_address(path: &Path) -> Option<String> {
     let real = path.canonicalize().ok()?;
     let top = real.parent().filter(|_| real.ends_with(".git")).unwrap_or(&real);

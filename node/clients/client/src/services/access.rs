@@ -1,7 +1,8 @@
 //! Probes whether a service can still fetch from its repository, and push to it. The functions block.
 //!
-//! The push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea checks the
-//! right to write only when a push arrives. Each error has fixed words, because a server can repeat a token.
+//! Runners and relays call them. The test push deletes a ref that does not exist, so no ref moves. A dry run would not
+//! be enough, because Gitea checks the right to write only when a push arrives. The errors have fixed texts and never
+//! quote the server, because a server's message can contain the access token.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ const DENIALS: [&str; 6] = ["denied", "permission", "not allowed to", "archived"
 /// Lists the branches, and then pushes, with the git login of this process.
 ///
 /// # Errors
-/// What the service cannot do, for people.
+/// A message for people that says what the service cannot do.
 pub fn probe(url: &str) -> Result<(), String> {
     let folder = tempfile::tempdir().map_err(|_| "cannot create a temporary folder")?;
     let remote = Git::in_folder(folder.path()).for_remote().within(TIMEOUT);
@@ -27,16 +28,16 @@ pub fn probe(url: &str) -> Result<(), String> {
         GitError::TimeLimit { .. } => format!("cannot fetch: {}", Obstacle::Silence),
         _ => "cannot fetch".to_owned(),
     })?;
-    let is_long = git::listed_refs(&listed).values().any(|it| it.len() == 32);
-    let format = if is_long { ObjectFormat::Sha256 } else { ObjectFormat::Sha1 };
+    let has_sha256_ids = git::listed_refs(&listed).values().any(|it| it.len() == 32);
+    let format = if has_sha256_ids { ObjectFormat::Sha256 } else { ObjectFormat::Sha1 };
     Git::init(folder.path(), format).map_err(|_| "cannot create a temporary repository")?;
     probe_push(remote, url)
 }
 
-/// Only pushes. `remote` has a repository and the login.
+/// Probes only the push. `remote` must run git in a local repository, and with the login for `url`.
 ///
 /// # Errors
-/// What the service cannot do, for people.
+/// A message for people that says what the service cannot do.
 pub fn probe_push(remote: Git, url: &str) -> Result<(), String> {
     let deletion = format!(":refs/redlatch/trial/probe-{}", random());
     let arguments = ["push", "--no-verify", "--no-signed", "--no-follow-tags", "--end-of-options", url, &deletion];
@@ -47,14 +48,16 @@ pub fn probe_push(remote: Git, url: &str) -> Result<(), String> {
     push_obstacle(&String::from_utf8_lossy(&output.stderr)).map_or(Ok(()), |it| Err(format!("cannot push: {it}")))
 }
 
-/// What would also stop a real push. `None` if the repository objects only to this deletion.
+/// Finds in the output of a failed test push the obstacle that would also stop a real push. `None` if the repository
+/// objects only to this deletion.
 fn push_obstacle(messages: &str) -> Option<Obstacle> {
-    // A git gate refuses every deletion. A repository without branches does not show its hash algorithm.
+    // Two failures are harmless. A git gate refuses every deletion. And a repository without branches does not reveal
+    // its hash algorithm, so `probe` may have guessed the wrong one.
     if messages.contains(Refused::Delete.code()) || messages.contains("hash algorithm") {
         return None;
     }
-    let is_of_server = |line: &&str| line.starts_with("remote:") || line.contains("[remote rejected]");
-    let answer = String::from_iter(messages.lines().filter(is_of_server)).to_lowercase();
+    let is_from_server = |line: &&str| line.starts_with("remote:") || line.contains("[remote rejected]");
+    let answer = String::from_iter(messages.lines().filter(is_from_server)).to_lowercase();
     if DENIALS.iter().any(|it| answer.contains(it)) {
         return Some(Obstacle::Credentials);
     }

@@ -6,8 +6,13 @@
 //!                          signed receipt ◀── runner's key ◀────────────┘
 //! ```
 //!
-//! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. The command
-//! is not sandboxed: it runs with all rights of the caller. So runners need hosts of their own.
+//! A *gate receipt* is a runner's signed result of one command. It is not the journal's receipt. This file is the code
+//! of `redlatch gate attest`. The runner service runs its commands through the module `isolated` instead, but builds
+//! its receipts with the functions here.
+//!
+//! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. In
+//! this file the command is not sandboxed: it runs with all rights of the caller. So such runners need hosts of their
+//! own.
 
 mod children;
 pub(crate) mod ci;
@@ -65,7 +70,8 @@ const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 pub struct Attest {
     /// Path or URL of a repository that contains the commit.
     pub repo: String,
-    /// The repository's name in grants. Not needed if the runner may use only one, or if `repo` or its origin ends in the name.
+    /// The repository's name in grants. It can be left out if the runner may use only one repository, or if `repo` or
+    /// the URL of its origin ends in the name.
     pub repository: Option<Name>,
     /// The commit: its full id, or a name in that repository such as HEAD or main.
     pub commit: String,
@@ -77,7 +83,7 @@ pub struct Attest {
     pub spec_version: String,
     /// Version of the runner's key.
     pub key_version: u64,
-    /// Text that the log must contain. Otherwise the result is that nothing was checked.
+    /// Text that the log must contain. Without that text, exit code 0 gives the verdict "nothing checked".
     pub expect: Option<String>,
     /// Environment variables to pass to the command. All others are removed.
     pub pass_env: Vec<String>,
@@ -91,7 +97,7 @@ pub struct Attest {
     pub evidence_refs: Vec<Digest>,
 }
 
-/// The caller's word that its process does nothing but one check.
+/// The caller's promise that its process does nothing but one check.
 ///
 /// A check adopts the orphans of its command, kills all new child processes at its end, and handles SIGINT, SIGTERM,
 /// SIGQUIT and SIGHUP from then on. A program with other work runs each check in a process of its own.
@@ -99,7 +105,8 @@ pub struct Attest {
 pub struct DedicatedProcess;
 
 impl Attest {
-    /// The run of a command on a commit of a repository, with nothing from the caller's environment.
+    /// A request to run a command on a commit, with default options and no `pass_env`. `repository` is the repository's
+    /// name in grants, and `repo` is its path or URL.
     pub(crate) fn of(
         gate_id: Name,
         repository: &Name,
@@ -125,7 +132,8 @@ impl Attest {
         }
     }
 
-    /// The receipt that says why the claim of a candidate does not hold, although no command has run.
+    /// Builds a failed receipt without running the command. `reason` says why an agent's claim about `candidate` is
+    /// false.
     pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceiptV1 {
         let run = Run::prevented(reason.to_owned());
         receipt(self, Text::lossy(&self.command), candidate, findings(&run, None), run.environment)
@@ -198,7 +206,8 @@ impl Run {
     }
 }
 
-/// Says that a commit does not contain what its mission has landed. `None` if it does.
+/// Returns an error text if `commit` does not contain `landed`, the commit that its mission has landed. `None` if
+/// `commit` contains it, or if `landed` is `None`.
 fn lacks(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String> {
     let landed = &landed?.0;
     let contains = ObjectId::of_bytes(landed).is_some_and(|(it, _)| git.is_ancestor(&it, commit).unwrap_or(false));
@@ -210,21 +219,24 @@ impl Client {
     /// Runs a check as a runner, and writes its log and its signed receipt.
     ///
     /// # Errors
-    /// The command could not run, or it did not pass. If it did not pass, the error has the answer.
+    /// The command could not run, or it did not pass. If it did not pass, the error also contains the `Attested`
+    /// answer.
     pub async fn attest(&self, request: &Attest, _: DedicatedProcess) -> Result<Attested, Unsuccessful<Attested>> {
         let (answer, failure) = attest(self, request).await?;
         Unsuccessful::unless(failure, answer)
     }
 }
 
-/// The answer, and the failure if the check has not passed.
+/// Runs the check, and writes its log and receipt. Returns the answer, together with a failure if the check has not
+/// passed.
 async fn attest(client: &Client, arguments: &Attest) -> Result<(Attested, Option<Failure>), Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
         return Err(Failure::usage("--command is empty"));
     }
     let outputs = outputs(arguments, client.reporter())?;
-    // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
+    // The receipt names the organism's epoch. Use the newest epoch that a node proves, or else the epoch that this host
+    // already knows.
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
     let checked = check(arguments, command, None, &signer, &outputs.log, client.reporter()).await?;
@@ -291,7 +303,8 @@ pub(crate) async fn check(
     let children = Children::watch()?;
     let folder = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
     let work = folder.path();
-    // The log is read again for its digest. So a pipe or device gets a copy at the end.
+    // The log is read again for its digest, so it must be a regular file. If the destination is a pipe or a device,
+    // write a temporary file, and copy it there at the end.
     let log = log_destination.file().map(Path::to_owned);
     let log = log.unwrap_or_else(|| work.join("log"));
     let run = async {
@@ -303,7 +316,8 @@ pub(crate) async fn check(
             return Ok(run);
         }
         checkout::check_out(&git, &id, format)?;
-        // The caller has chosen the repository, and may have no connection to the journal.
+        // Treat every tag as protected, so that none is left out. The caller has chosen the repository, and may be
+        // unable to ask the journal which tags are protected.
         checkout::tags::add(&git, &arguments.repo, &id, |_| true)?;
         execute(arguments, &script, &children, work, git.folder(), &log).await
     };
@@ -383,6 +397,8 @@ fn environment_digest(variables: &[(String, String)], work: &Path) -> Digest {
     Digest::of(&lines.to_canonical())
 }
 
+/// Runs the script in the checkout `tree`, with its output in the file `log`. Afterwards kills all of its processes.
+/// `work` is the temporary folder of this run.
 async fn execute(
     arguments: &Attest,
     script: &Script,
@@ -410,7 +426,8 @@ async fn execute(
     let shell = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let reap = || children.reap_orphans(shell);
     let end = wait(&mut child, log, arguments.time_limit, reap).await;
-    // Read this first, because the next step kills the commands of a pipe in the background.
+    // Read this before the next step, which kills any pipe that still runs in the background. A command that is killed
+    // there must not count as a failure.
     let failed_writer = script.failed_writer();
     // Kill processes that the command left running. They could still write to the log, which is hashed next.
     children.end(shell).await;
@@ -447,7 +464,7 @@ async fn wait(
         if begun.elapsed() >= limit {
             return Ok(CommandEnd::TimeLimit(seconds));
         }
-        if let Some(bytes) = excess(log) {
+        if let Some(bytes) = size_if_too_large(log) {
             return Ok(CommandEnd::LogLimit(bytes));
         }
         meanwhile();
@@ -455,14 +472,14 @@ async fn wait(
 }
 
 /// The size of the log, if it is too large.
-fn excess(log: &Path) -> Option<u64> {
+fn size_if_too_large(log: &Path) -> Option<u64> {
     let bytes = fs::metadata(log).ok()?.len();
     (bytes > LOG_BYTES_MAX).then_some(bytes)
 }
 
-/// Cuts a log that is too large at the limit. Returns its former size.
+/// Truncates the log to the limit. Returns its former size, or `None` if the log was within the limit.
 fn cut_log(log: &Path) -> Result<Option<u64>, Failure> {
-    let bytes = excess(log);
+    let bytes = size_if_too_large(log);
     if bytes.is_some() {
         let file = File::options().write(true).open(log);
         let cut = file.and_then(|it| it.set_len(LOG_BYTES_MAX));
@@ -472,8 +489,9 @@ fn cut_log(log: &Path) -> Result<Option<u64>, Failure> {
 }
 
 fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
-    let found = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
-    let (verdict, finding) = judge(&run.end, !run.log.trim_ascii().is_empty(), found);
+    let has_expected_text = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
+    let has_output = !run.log.trim_ascii().is_empty();
+    let (verdict, finding) = judge(&run.end, has_output, has_expected_text);
     let exit_code = match &run.end {
         CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
         CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
@@ -491,7 +509,8 @@ fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
     }
 }
 
-/// How to change the command or its options, if its end does not show that the commit is bad.
+/// Advice on how to change the command or its options so that the check may pass. `None` if the way in which the
+/// command has ended suggests no such change.
 fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
     Some(match end {
         CommandEnd::Exit(status) if status.success() && log.trim_ascii().is_empty() => {
@@ -514,8 +533,9 @@ fn contains(bytes: &[u8], expected: &[u8]) -> bool {
     expected.is_empty() || bytes.windows(expected.len()).any(|window| window == expected)
 }
 
-/// The verdict on a run. A command without output, or without the expected text, has checked nothing.
-fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
+/// The verdict on a run, and a sentence that explains it. A command that succeeds without output, or without the
+/// expected text, has checked nothing.
+fn judge(end: &CommandEnd, has_output: bool, has_expected_text: bool) -> (GateVerdict, String) {
     let failed = |finding| (GateVerdict::Failed, finding);
     let status = match end {
         CommandEnd::TimeLimit(seconds) => {
@@ -534,8 +554,8 @@ fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
         return (GateVerdict::Failed, format!("ended by signal {signal}"));
     }
     match status.code() {
-        Some(0) if !wrote => (GateVerdict::NothingChecked, "exit code 0 and an empty log".into()),
-        Some(0) if !found => {
+        Some(0) if !has_output => (GateVerdict::NothingChecked, "exit code 0 and an empty log".into()),
+        Some(0) if !has_expected_text => {
             (GateVerdict::NothingChecked, "exit code 0, but the log does not contain the expected text".into())
         }
         Some(0) => (GateVerdict::Passed, "exit code 0".into()),

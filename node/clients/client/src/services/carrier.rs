@@ -1,7 +1,11 @@
-//! A gate's service carries the landing requests of its repository.
+//! Takes the landing requests of one repository through the landing queue. The service of a git gate runs this code.
 //!
-//! The journal names the next step of each request, so the service stores nothing. A restart continues where the last
-//! process has stopped, and a second service only repeats steps.
+//! To *carry* a request is to perform each of its steps, such as building the commit or moving the ref. The service
+//! reports its work to the journal in a signed *act*. To build *ahead* is to build a request on top of an earlier
+//! request that has not landed yet. A request's *parent* is another request whose commits it contains.
+//!
+//! The journal names the next step of each request, so the service stores nothing. After a restart, the service
+//! continues where the previous process has stopped. If a second service runs, it only repeats steps.
 
 mod forge;
 mod lines;
@@ -44,30 +48,35 @@ pub use forge::{ForgeLanding, ListedCommit, PullRequests};
 use lines::LastLines;
 use packs::{PackContents, PackSender};
 
-/// Pause before a step is repeated, and between two signs of life.
+/// Pause before a step is repeated, and between two heartbeats to the leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause between two tries at a step that asks a forge.
 const FORGE_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// How often a step may fail without an outage before its request ends.
 const FAILURES_MAX: u32 = 5;
-/// The same on a forge, whose rate limits and errors look like refusals.
+/// Replaces `FAILURES_MAX` on a forge. It is higher, because a forge's rate limits and errors look like refusals.
 const FORGE_FAILURES_MAX: u32 = 25;
-/// How long the journal may refuse a decision for lack of a right. It keeps the other requests waiting.
+/// How long a request waits while the journal refuses its decision as unauthorized, expired or over budget. Then the
+/// request ends, because it keeps the other requests waiting.
 const DECISION_WAIT: Duration = Duration::from_secs(120);
-/// How often a rejected request asks again for the verifiers' findings, which can send it to persons.
+/// How often the service asks again for the findings of verifiers that have rejected a request. The findings matter,
+/// because a request that is only too large goes to persons.
 const FINDINGS_ASKS_MAX: usize = 10;
-/// Pause before a request's second intent during an outage. It doubles eight times, because the sentinel counts intents.
+/// Pause before a request's second intent during an outage. The pause doubles with each further intent, at most eight
+/// times, because the sentinel limits the rate of intents.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
 /// Makes `for-each-ref` print what `ls-remote` prints.
 const REF_FORMAT: &str = "--format=%(objectname)%09%(refname)";
 
-/// Moves the refs of a repository with hooks, with the checks of these hooks.
+/// Moves a ref directly, without a push, in a repository whose git gate consists of hooks. It makes the same checks as
+/// the hooks.
 pub trait RefMover: Send + Sync {
-    /// Called when the ballot of a landing begins. May make the checks that depend only on its two commit ids.
+    /// Called when the ballot of a landing begins. It may save time by already making the checks that depend only on
+    /// the landing's old and new commit.
     fn prepare(&self, _land: &LandPayload, _intent: IntentDigest) {}
 
     /// Claims a committed landing, moves its ref, and reports the outcome. Returns `false`, and does nothing, if the
-    /// landing needs a push. It blocks, so that a service that stops finishes the move first.
+    /// landing needs a push. The call blocks, so that a service finishes the move before it shuts down.
     ///
     /// # Errors
     /// [`GateError`] if the ref has not moved, or if its outcome is not reported yet.
@@ -79,7 +88,7 @@ pub trait RefMover: Send + Sync {
 pub struct GatedRepository {
     /// The gated repository itself, or a relay's bare copy of it.
     pub git: Git,
-    /// For a relay: git with the login of the forge, and the URL.
+    /// For a relay: a git command that logs in to the forge, and the repository's URL there.
     pub forge: Option<(Git, String)>,
     /// For a relay: the pull requests of the forge.
     pub pull_requests: Option<Arc<dyn PullRequests>>,
@@ -88,12 +97,14 @@ pub struct GatedRepository {
 }
 
 impl GatedRepository {
-    /// Fetches an object that a relay's copy lacks.
+    /// For a relay, fetches the object with this id or ref from the forge, unless the local copy has it. Does nothing
+    /// for a gate with hooks.
     fn fetch(&self, name: &str) -> Result<(), GitError> {
         if let Some((remote, url)) = &self.forge
             && self.git.run(&["cat-file", "-e", name]).is_err()
         {
-            // A ref keeps the next fetch small.
+            // Store the object under a ref. Git then tells the forge that it has the object, which keeps the next fetch
+            // small.
             let spec = format!("+{name}:{}", if name.starts_with("refs/") { name } else { "refs/kept/queue" });
             remote.run(&checked_fetch(&[
                 "-q",
@@ -107,6 +118,7 @@ impl GatedRepository {
         Ok(())
     }
 
+    /// Parses a commit id, and fetches the commit if a relay's copy lacks it. `None` if `id` is empty or invalid.
     fn commit(&self, id: &Bytes) -> Result<Option<ObjectId>, GitError> {
         let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
         if let Some(id) = &id {
@@ -115,8 +127,10 @@ impl GatedRepository {
         Ok(id)
     }
 
+    /// The commit at which a ref is in the gated repository. Empty if the ref does not exist.
     fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
-        // One process reads a local ref. `ls-remote` starts three, but it also knows HEAD.
+        // For a local ref, try `for-each-ref` first: it needs one process, and `ls-remote` needs three. But only
+        // `ls-remote` can read HEAD.
         if self.forge.is_none()
             && let Ok(listed) = self.git.run(&["for-each-ref", REF_FORMAT, "--end-of-options", reference.as_str()])
             && let Some(head) = listed_refs(&listed).remove(reference.as_str())
@@ -151,13 +165,16 @@ impl GatedRepository {
     }
 }
 
-/// The tries at one step of a request.
+/// The state of the retries for the current step of one request.
 struct Tries {
     step: Step,
+    /// When the service first saw this step.
     since: Monotonic,
+    /// The earliest time for the next try.
     next: Monotonic,
+    /// How many tries have failed. Temporary failures are not counted.
     failures: u32,
-    /// The last reported failure.
+    /// The text of the last reported failure. Empty if no try has failed.
     reported: String,
 }
 
@@ -170,7 +187,7 @@ pub struct Carrier {
 }
 
 impl Carrier {
-    /// Asks no node yet.
+    /// A carrier for this repository. It contacts no node until `run` is called.
     pub fn new(repository: Name) -> Carrier {
         Carrier { repository, tries: BTreeMap::new(), lines: LastLines::default(), packs: PackSender::default() }
     }
@@ -188,24 +205,24 @@ impl Carrier {
             return Err(Failure::usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
         }
         let gated = &GatedRepository { git: gated.git.clone().with_reader(), ..gated.clone() };
-        // A task of its own, because git blocks this one.
+        // Heartbeats need a task of their own, because calls of git block this task.
         let mut tasks = tokio::task::JoinSet::new();
         let is_asking = Arc::new(AtomicBool::new(false));
-        tasks.spawn(show_life(client.clone(), self.repository.clone(), Arc::clone(&is_asking)));
+        tasks.spawn(send_heartbeats(client.clone(), self.repository.clone(), Arc::clone(&is_asking)));
         let started = Monotonic::now();
-        let mut known = None;
+        let mut known_version = None;
         while started.elapsed() < time {
             let client = client.for_call().await?;
             is_asking.store(true, Ordering::Relaxed);
-            let listing = client.listing_after(known, self.queue_request()).await?;
+            let listing = client.listing_after(known_version, self.queue_request()).await?;
             is_asking.store(false, Ordering::Relaxed);
             self.round(&client, gated, &listing).await?;
-            known = Some(listing.version);
+            known_version = Some(listing.version);
         }
         Ok(())
     }
 
-    /// Asks for the requests, and tells the leader why steps have failed.
+    /// Builds the message that asks the leader for the queue. The message also tells the leader why steps have failed.
     fn queue_request(&self) -> v1::QueueRequest {
         let failed = self.tries.iter().filter(|(_, it)| !it.reported.is_empty());
         let errors = failed
@@ -218,7 +235,7 @@ impl Carrier {
         }
     }
 
-    /// Makes each step that is due.
+    /// Tries the next step of each request once. Skips steps that only wait, and steps whose retry is not due yet.
     async fn round(&mut self, client: &Client, gated: &GatedRepository, listing: &Listing) -> Result<(), Failure> {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
         for (entry, step) in &listing.entries {
@@ -238,29 +255,31 @@ impl Carrier {
                     .try_step(tries)
                     .await?;
             }
-            // A request can wait for its forge for days, and each look costs calls.
+            // The pause grows with the age of the step. It may grow longer on a forge, because a request can wait there
+            // for days, and each try uses calls of the forge's API.
             let waits_for_forge = gated.forge.is_some()
                 && matches!(step, Step::Forge(_) | Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_));
-            let longest = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
-            tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, longest));
+            let pause_max = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
+            tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, pause_max));
         }
         Ok(())
     }
 }
 
-/// Keeps telling the leader that this service runs. The service's own question for the queue says that too.
-async fn show_life(client: Client, repository: Name, is_asking: Arc<AtomicBool>) {
+/// Keeps telling the leader that this service runs. Sends nothing while `is_asking` is set, because the service's
+/// pending call for the queue tells the leader the same.
+async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<AtomicBool>) {
     let is_carrying = true;
     loop {
         world::sleep(RETRY_PAUSE).await;
         if !is_asking.load(Ordering::Relaxed) {
-            // The rounds report an outage.
+            // Ignore a failure. `Carrier::run` notices an outage itself, and reports it.
             let _ = client.clone().listing(repository.as_str(), is_carrying).await;
         }
     }
 }
 
-/// One request of this gate.
+/// One request of this gate, with everything that is needed to perform its step.
 struct Carried<'a> {
     client: &'a Client,
     signer: &'a Signer,
@@ -272,7 +291,7 @@ struct Carried<'a> {
 }
 
 impl Carried<'_> {
-    /// Does the work of a step. Returns what the journal must hear of it.
+    /// Does the work of a step. Returns the act to submit to the journal, or `None` if there is nothing to submit yet.
     async fn work(&self, tries: &Tries) -> Result<Option<QueueActV1>, Failure> {
         if let Some(pull_requests) = &self.gated.pull_requests
             && let Some(act) = pull_requests.before(self.entry, &tries.step, &self.rules.constitution).await?
@@ -299,20 +318,23 @@ impl Carried<'_> {
         }
     }
 
-    /// Before a ref's first landing, the journal takes the base of a build for the ref's head. So the gate builds nothing
-    /// ahead until then: the request in front could end meanwhile, and its commit would count as that head.
+    /// Whether the journal knows the head of the request's ref, which it does after the ref's first landing.
+    ///
+    /// Until then, the journal assumes that the base of a build is the ref's head, so the gate must not build ahead.
+    /// The request in front could end without landing, and the journal would still treat its commit as the head.
     async fn journal_has_head(&self) -> Result<bool, Failure> {
         let branch = self.entry.request.land.resource.id();
         Ok(self.client.ask(async |left| self.client.nodes.resource(branch, left).await).await?.head.is_some())
     }
 
+    /// Tries the step once, and submits its act. After too many failures that are not temporary, ends the request.
     async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
         let id = self.entry.id;
         let failure = match self.work(tries).await {
             Ok(None) => return Ok(()),
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
                 Ok(_) if self.is_ready_after(&act, &tries.step) => {
-                    // The next round repeats this step if it fails.
+                    // Ask for the freeze at once. If the journal refuses it, the next round tries again.
                     let _ = self.client.act_on_queue(self.signer, &QueueActV1::Advance(id)).await?;
                     return Ok(());
                 }
@@ -337,8 +359,9 @@ impl Carried<'_> {
         Ok(())
     }
 
-    /// Whether only the freeze can follow an accepted act, so that the service need not ask for the next step. A relay
-    /// must ask its forge first.
+    /// Whether the freeze is the only step that can follow this accepted act, so that the service need not ask for the
+    /// next step. That is so after a successful build that is not ahead, if no check can apply to the ref. It is never
+    /// so for a relay, which must ask its forge before each freeze.
     fn is_ready_after(&self, act: &QueueActV1, step: &Step) -> bool {
         matches!(act, QueueActV1::Build(_, BuildV1 { result: BuildResult::Commit(..), .. }))
             && matches!(step, Step::Build(_, false))
@@ -346,20 +369,23 @@ impl Carried<'_> {
             && self.rules.constitution.possible_checks_of(&self.entry.request.land.resource).next().is_none()
     }
 
+    /// The act that ends the request as refused, with the lines of the failure as its remarks.
     fn end(&self, failure: &Failure) -> QueueActV1 {
         let lines = failure.text.trim_start_matches("refused: ").lines().take(REQUEST_REMARKS_MAX);
         let remarks = lines.map(|it| Text::lossy(it.trim())).collect();
         QueueActV1::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
     }
 
-    /// The end of a request whose change above this commit exceeds the hard limit.
+    /// The act that ends the request, if its change since `base` exceeds the hard limit on size. Otherwise `None`.
     fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueActV1>, GitError> {
         let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
         let refusal = Some(Refusal::LimitExceeded);
         Ok(excess.map(|it| QueueActV1::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&it)])))
     }
 
-    /// Lists what the request brings above its base, and above this commit of its parent. Refuses a huge change.
+    /// Returns the act that lists the commits and changed lines that the request adds to its base. `above`, if given,
+    /// is a commit of the request's parent, and only what follows it is listed. For a huge change, returns the act that
+    /// ends the request.
     fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
         let git = &self.gated.git;
         let land = &self.entry.request.land;
@@ -372,11 +398,14 @@ impl Carried<'_> {
             return Ok(end);
         }
         let lines = self.lines.between(git, above.unwrap_or(&land.old), &land.new)?;
-        // Squashed commits pile up on an agent's branch. The parent is among the newest ones.
-        let (own, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
-        Ok(QueueActV1::List(self.entry.id, above.cloned(), own.with_lines(lines.as_ref())))
+        // List only the newest commits that fit. Commits that have landed as a squash pile up on an agent's branch, but
+        // the parent's commit is among the newest.
+        let (contents, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
+        Ok(QueueActV1::List(self.entry.id, above.cloned(), contents.with_lines(lines.as_ref())))
     }
 
+    /// Builds the request's commit on top of `onto`, or on the ref's current head if `onto` is `None`. Returns the act
+    /// that reports the commit, a conflict or an empty change, or the act that ends a huge request.
     async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentV1>) -> Result<QueueActV1, Failure> {
         let git = &self.gated.git;
         let request = &self.entry.request;
@@ -388,7 +417,7 @@ impl Carried<'_> {
             None if onto.0.is_empty() => self.gated.commit(&self.gated.head(&Text::lossy("HEAD"))?)?,
             None => self.gated.commit(&onto)?,
         };
-        // The request of a new branch or tag is not listed.
+        // A request for a new branch or tag has no `List` step, so check its size here.
         if request.land.old.0.is_empty()
             && self.rules.feature_level >= TEAM_LEVEL
             && let Some(base) = &base
@@ -412,9 +441,9 @@ impl Carried<'_> {
                 };
                 if self.rules.feature_level >= TEAM_LEVEL {
                     contents = contents.with_lines(self.lines.between(git, &onto, &commit)?.as_ref());
-                    let owned = self.rules.constitution.path_rules(&request.land.resource.repository);
+                    let owner_rules = self.rules.constitution.path_rules(&request.land.resource.repository);
                     let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
-                    contents = git.list_owned(contents, &owned, below, &commit)?;
+                    contents = git.list_owned(contents, &owner_rules, below, &commit)?;
                 }
                 self.send_pack(&commit, base.as_ref(), &request.evidence).await;
                 BuildResult::Commit(commit, contents, change)
@@ -426,8 +455,9 @@ impl Carried<'_> {
         Ok(QueueActV1::Build(self.entry.id, BuildV1 { onto, result }))
     }
 
-    /// Sends the verifiers these evidence files, and the objects of the commit and of its request above `base`. A relay
-    /// sends nothing, because its copy does not show what the forge keeps.
+    /// Sends the verifiers these evidence files, and the git objects that `commit` and the requested commit add to
+    /// `base`. A relay sends nothing: a pack states what the repository contains, and the relay's copy may differ from
+    /// the forge.
     async fn send_pack(&self, commit: &Bytes, base: Option<&ObjectId>, evidence: &[Digest]) {
         if self.gated.forge.is_some() {
             return;
@@ -465,13 +495,18 @@ impl Carried<'_> {
         Ok((commit, change))
     }
 
-    /// The journal does not record a rejection, so the service asks the leader.
+    /// Checks how the decision on an intent is going. The journal does not record a rejection, so the service asks the
+    /// leader. `waited` is the time since the step began.
+    ///
+    /// Returns `None` to keep waiting. Otherwise returns the act that asks for a new intent, that sends a change to
+    /// persons because of its size, or that ends the request.
     async fn follow_decision(&self, intent: IntentDigest, waited: Duration) -> Result<Option<QueueActV1>, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
         if watch.record().required_authority_variant == AuthorityVariant::Policy {
             self.send_receipts(&watch).await?;
         }
-        // Most decisions are made by then, and these questions would only delay them.
+        // Do not ask for the cause at first. Most decisions take less than `RETRY_PAUSE`, and the questions would only
+        // delay them.
         if waited < RETRY_PAUSE {
             if let Some((mover, land)) = self.gated.mover.as_ref().zip(self.entry.landing()) {
                 mover.prepare(&land, intent);
@@ -505,7 +540,8 @@ impl Carried<'_> {
         })
     }
 
-    /// A leader keeps the receipts for a policy only in memory.
+    /// Sends the leader the gate receipts from which a policy decides the intent. This is repeated on each try, because
+    /// a leader keeps them only in memory.
     async fn send_receipts(&self, watch: &Watch<'_>) -> Result<(), Failure> {
         let mut receipts = Vec::new();
         for reference in watch.record().evidence.iter().map(|it| format!("{EVIDENCE}{it}")) {
@@ -524,7 +560,8 @@ impl Carried<'_> {
         }
     }
 
-    /// A relay moves refs in its own loop.
+    /// Moves the ref for a committed intent, directly if possible, and otherwise with a local push. Does nothing for a
+    /// relay, which moves refs in a loop of its own.
     fn move_ref(&self, intent: IntentDigest) -> Result<(), Failure> {
         if self.gated.forge.is_some() {
             return Ok(());

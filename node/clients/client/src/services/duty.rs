@@ -1,10 +1,14 @@
-//! The calls of a worker or reviewer service.
+//! The calls with which a worker or reviewer service performs a *duty*: one job in a mission's run or panel.
 //!
 //! ```text
 //!   the leader names a duty ─▶ Assignment ─▶ proven packet ─▶ Checkout ─▶ the caller's program ─▶ report ─▶ journal
 //! ```
 //!
-//! One node alone cannot make a service start a program: receipts prove the start, its task and its findings.
+//! Something is *proven* if the service has verified a journal receipt for it. The start of a run, its task and its
+//! earlier findings must be proven, so one node alone cannot make a service start a program.
+//!
+//! A *contract* states what one step of a mission must achieve. A *head* is the number of an event within its mission.
+//! The *carry-forward* is the list of notes that a mission leaves for later missions.
 
 mod checkout;
 mod landing;
@@ -90,10 +94,12 @@ impl Client {
     }
 }
 
-/// The number of the last event that asks a founder about a limit, or 0. `prove` reads an event with its receipt.
+/// The number of the last event that asks a founder about an exhausted budget or token limit. 0 if there is no such
+/// event. `prove` reads an event with its receipt.
 ///
-/// A node can still hide questions, and so choose an earlier period. It cannot invent one, so each real question allows
-/// at most one new count.
+/// After each such question, the service counts the mission's tokens from zero again. A node can hide questions, and so
+/// make the service continue an earlier count. But it cannot invent a question, so each real question starts at most
+/// one new count.
 async fn last_budget_question<F: Future<Output = Result<MissionEventV1, Failure>>>(
     events: &[MissionEventV1],
     prove: impl FnOnce(u64) -> F,
@@ -126,6 +132,7 @@ pub(crate) async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
     call().await
 }
 
+/// The failure for a fact that no receipt proves.
 pub(crate) fn unproven(what: &str) -> Failure {
     Failure::new(ExitCode::Error, format!("the journal does not prove {what}"))
 }
@@ -136,7 +143,7 @@ impl Assignment {
         &self.signer.subject.subject_id
     }
 
-    /// The run.
+    /// The open run to which this duty belongs.
     ///
     /// # Errors
     /// [`Failure`] if it has ended.
@@ -144,7 +151,7 @@ impl Assignment {
         self.facts.state.open_run().filter(|it| it.id == self.id).ok_or_else(|| refused(Refusal::WrongState))
     }
 
-    /// The proven contract of the current position.
+    /// The proven contract of the step at which the mission currently is.
     ///
     /// # Errors
     /// [`Failure`] if there is none, or if no node proves it.
@@ -158,6 +165,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] unless a receipt proves that persons have confirmed the mission.
     pub async fn steps_to_prepare(&self) -> Result<Vec<&ContractV1>, Failure> {
+        // The id of this duty is the digest of the event that has completed the mission's confirmation.
         let confirms = |it: &MissionEventV1| {
             matches!(it.change, MissionChange::Confirmed(_, true)) && Digest::of(&it.to_canonical()) == self.id
         };
@@ -176,28 +184,32 @@ impl Assignment {
         self.submit(act, &Request::unrepeatable()).await.map(drop)
     }
 
-    /// Whether the journal takes reports about what programs use, and about tries without a verdict.
+    /// Whether the journal's feature level accepts reports of a program's usage, and of attempts that end without a
+    /// verdict.
     pub fn records_usage(&self) -> bool {
         self.rules.feature_level >= USAGE_LEVEL
     }
 
-    /// The number of the proven event that has last asked a founder because a program has run out of budget or tokens.
+    /// The number of the last proven event that asks a founder what to do after a program has run out of budget or
+    /// tokens.
     /// 0 before the first such question.
     pub fn budget_question_head(&self) -> u64 {
         self.budget_question_head
     }
 
-    /// Calls a founder, because this service's limit in tokens has ended its program.
+    /// Reports that this service's own token limit has ended its program. The journal then asks a founder.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report_token_limit(&self) -> Result<(), Failure> {
-        // Earlier levels demand an amount, so the founder's yes also raises the budget there.
+        // The amount 0 means that the token limit was reached, not the budget. Earlier feature levels do not accept 0,
+        // so there the founder's approval also raises the budget by the smallest amount.
         let needed = if self.rules.feature_level >= TEAM_LEVEL { 0 } else { 1 };
         self.report(RunActV1::OverBudget(needed)).await
     }
 
-    /// Like [`Assignment::report`], for a report on which the service acts.
+    /// Like [`Assignment::report`], but also verifies the receipt. Use it if the service's next action relies on the
+    /// report being accepted.
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that the journal has accepted it.
@@ -210,7 +222,8 @@ impl Assignment {
         Ok(())
     }
 
-    /// Returns the number of the event. Each try has the same event id, so it gets the first outcome.
+    /// Submits a report, and returns the number of the mission's event that records it. All retries use the same event
+    /// id, so a retry gets the outcome of the first submission.
     async fn submit(&self, act: RunActV1, request: &Request) -> Result<u64, Failure> {
         let command =
             &MissionCommandV1 { mission: self.facts.number, head: 0, act: MissionActV1::Run(self.id, Box::new(act)) };
@@ -224,7 +237,7 @@ impl Assignment {
         }
     }
 
-    /// Acknowledges the run. Only one call for each execution id ever returns its packet.
+    /// Records the start of the run, and returns its packet. For each run, only one call ever succeeds.
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that this very call has started the run.
@@ -242,6 +255,7 @@ impl Assignment {
         }
     }
 
+    /// Reads the event with the number `head` of a mission, and verifies its receipt.
     async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
         let read = move || async move {
             let at = At::IndexKey(IndexKey::Mission(mission, head).to_bytes());
@@ -253,25 +267,27 @@ impl Assignment {
         }
     }
 
-    /// What `select` finds in a proven event of this run or panel.
+    /// Finds the first event of this run or panel from which `select` extracts a value. Verifies the event's receipt,
+    /// and returns the value.
     ///
     /// # Errors
     /// [`Failure`] if no receipt proves such an event.
     pub async fn proven_change<T>(&self, select: fn(&RunChange) -> Option<T>) -> Result<T, Failure> {
-        let of = |event: &MissionEventV1| match &event.change {
+        let selected_in = |event: &MissionEventV1| match &event.change {
             MissionChange::Run(id, change) if *id == self.id => select(change),
             _ => None,
         };
-        let head = self.facts.events.iter().find(|it| of(it).is_some()).map(|it| it.head);
+        let head = self.facts.events.iter().find(|it| selected_in(it).is_some()).map(|it| it.head);
         let event = self.proven(self.facts.number, head.ok_or_else(|| unproven("the duty"))?).await?;
-        of(&event).ok_or_else(|| unproven("the duty"))
+        selected_in(&event).ok_or_else(|| unproven("the duty"))
     }
 
     fn remote(&self, name: &Name) -> Result<Remote, Failure> {
         Ok(Remote { name: name.clone(), address: self.client.address_for_service(&self.rules, name)? })
     }
 
-    /// Checks out the head of the branch on which the contract or its mission lands, below `folder`.
+    /// Checks out the tip of a branch below `folder`. The branch is the one on which the contract lands, or else the
+    /// one on which the mission first lands in the same repository, or else the repository's `HEAD`.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or lacks that branch.
@@ -291,7 +307,7 @@ impl Assignment {
     /// Checks out a commit of the contract's repository below `folder`.
     ///
     /// # Errors
-    /// [`Failure`] if the repository does not give the commit.
+    /// [`Failure`] if the commit cannot be fetched.
     pub fn check_out(&self, folder: &Path, contract: &ContractV1, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
         Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
     }
@@ -312,7 +328,8 @@ impl Assignment {
         self.client.act_on_mission(self.facts.number, act, None).await.map(drop)
     }
 
-    /// Claims that the current step holds on what the mission has landed. A runner then finds out whether it does.
+    /// Claims that the current step is done. For a step that a command proves, the claim names the commit that the
+    /// mission has landed, or else the repository's `HEAD`. A runner then verifies the claim.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the claim, or if no node answers.
@@ -335,13 +352,14 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses, or if no node answers.
     pub async fn complete(&self) -> Result<(), Failure> {
-        let mut delivered = Vec::new();
+        // The notes of a delivery are kept only if a landing follows it.
+        let mut delivered_notes = Vec::new();
         let mut notes = Vec::new();
         for event in &self.facts.events {
             if let Some(RunActV1::Deliver(_, debrief)) = run_act(event) {
-                delivered = debrief.carry_forward;
+                delivered_notes = debrief.carry_forward;
             } else if matches!(event.change, MissionChange::Landed(_)) {
-                notes.extend(delivered.drain(..).map(|it| it.to_string()));
+                notes.extend(delivered_notes.drain(..).map(|it| it.to_string()));
             }
         }
         let notes = cut_list(notes, CARRIED_NOTES_MAX);

@@ -10,9 +10,11 @@
 //! An effector is an enrolled program that changes something outside the journal, for example a release channel. The
 //! marker is the journal's numbered record of a COMMIT.
 //!
-//! The effector passes the token to the resource that it changes. The resource must refuse every token that is not
-//! higher than the last one. A repeated claim is the same claim, because its key is derived from the marker.
-//! Ordinary programs check no token. For them a claim has a random key, and the journal refuses every other claim.
+//! A successful claim returns a fencing token, which the effector passes to the resource that it changes. The resource
+//! must refuse every token that is not higher than the last one. Each claim carries an *effect key*. Normally that key
+//! is derived from the marker, so a repeated claim is the same claim, and succeeds again.
+//! Ordinary programs check no token. For them, `claim_effect_once` uses a random effect key, and the journal refuses
+//! every later claim.
 //!
 //! The nodes are not trusted. The voters and the size of their majority come from the roster, which is proven from the
 //! genesis on. A recovery of the journal voids all earlier markers, also those that the journal still has. Effectors
@@ -59,7 +61,8 @@ pub struct Report {
     pub detail: String,
     /// Whether this is about the rollback that a stop ordered. `done` then means that the old head is restored.
     pub rollback: bool,
-    /// The key that [`Client::claim_effect_once`] has returned. Only that caller knows how the effect has ended.
+    /// The key that [`Client::claim_effect_once`] has returned. It is required after such a claim, because only the
+    /// caller that made the claim knows how the effect has ended.
     pub effect_key: Option<Digest>,
 }
 
@@ -80,8 +83,8 @@ impl Client {
         self.claim_with(intent, None).await
     }
 
-    /// Like [`Client::claim_effect`], but at most one call succeeds, among all processes. If the call claims the effect
-    /// and cannot permit it, the call reports the effect as failed.
+    /// Like [`Client::claim_effect`], but at most one call succeeds, among all processes. If the journal accepts the
+    /// claim, but the nodes or the actuator then do not permit the effect, the call reports the effect as failed.
     ///
     /// # Errors
     /// As [`Client::claim_effect`], and `already_spent` after any other claim.
@@ -92,8 +95,9 @@ impl Client {
     async fn claim_with(&self, intent: IntentDigest, key: Option<Digest>) -> Result<Claimed, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
+        // Fail early if the configuration lacks the address of a voter or of the actuator. Without the actuator, a RED
+        // that has reached no node yet would go unnoticed.
         client.voters()?;
-        // Without the actuator, a RED that no node has yet would go unnoticed.
         client.hold_line()?;
         let committed = Committed::fetch(client, intent).await?;
         claim(client, &signer, intent, &committed, key).await
@@ -194,6 +198,8 @@ fn not_committed() -> Failure {
     Failure::new(ExitCode::Refused, "not committed: there is no effect to carry out")
 }
 
+/// Submits the claim, and then confirms with the nodes and the actuator that no stop covers the effect. `key` is the
+/// random effect key of a claim that cannot be repeated.
 async fn claim(
     client: &Client,
     signer: &Signer,
@@ -205,10 +211,11 @@ async fn claim(
     let claim = committed.claim(key);
     let first_number = client.rosters().first_number();
     check_history(claim.marker, first_number).map_err(GateError::from)?;
-    let fresh = Bounds::default().hold_line_freshness;
-    // A claim reserves its resource until it is reported, so make none during an outage. The last check handles a hold,
-    // because an earlier claim may need a report.
-    if let Err(failure) = client.permits(&committed.intent, fresh).await
+    let freshness = Bounds::default().hold_line_freshness;
+    // A claim reserves its resource until its outcome is reported, so do not claim while the actuator is unreachable. A
+    // HOLD is ignored here, and refused by the last check below. That refusal tells the caller to report the outcome,
+    // which an earlier claim may still need.
+    if let Err(failure) = client.permits(&committed.intent, freshness).await
         && failure.code != ExitCode::Refused
     {
         return Err(match failure.code {
@@ -227,7 +234,7 @@ async fn claim(
     let permitted = async {
         check_nodes(client, &client.voters()?, intent, token).await?;
         // Ask the actuator last, because its answer must be the freshest.
-        let permitted = client.permits(&committed.intent, fresh).await;
+        let permitted = client.permits(&committed.intent, freshness).await;
         permitted.map_err(not_permitted)
     };
     match permitted.await {
@@ -247,7 +254,8 @@ async fn claim(
     })
 }
 
-/// Extends the failure of the claim itself. Another process may have the effect, so this one must report nothing.
+/// Adds a hint to the failure of submitting the claim. Another process may have claimed the effect, so this process
+/// must not report an outcome by itself.
 fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> Failure {
     let show = format!("redlatch intent show {intent}");
     match (failure.refusal, key) {
@@ -260,7 +268,8 @@ fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> F
     }
 }
 
-/// Frees the resource of a claim that no later call can repeat. The effect has not begun.
+/// Reports the effect as failed, and returns `failure` with a hint. This frees the resource after a claim with a random
+/// key, which no later call can repeat. The effect has not begun.
 async fn give_up(
     client: &Client,
     signer: &Signer,
@@ -281,7 +290,8 @@ async fn give_up(
     })
 }
 
-/// Extends a failure after the claim. The claim may be a repeat, so the effect may already have been carried out.
+/// Adds an explanation and a hint to a failure that occurs after the claim was accepted. The claim may be a repeat, so
+/// the effect may already have been carried out.
 fn not_permitted(mut failure: Failure) -> Failure {
     if failure.code == ExitCode::Refused {
         failure.text = format!("claimed, but refused now: {}", failure.text);

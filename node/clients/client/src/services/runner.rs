@@ -1,8 +1,12 @@
 //! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
 //!
-//! `judge` finds out why persons must decide a commit that has passed. Other modules have the jobs about evidence:
-//! `measure` counts cases, `release` checks a candidate, and `review` fetches what
-//! a reviewer judges outside a run.
+//! A *job* is a request in the journal to run one check on one commit. It is *proven* once the runner has verified its
+//! journal receipt. An *obstacle* is a reason why the check's command must not start. It gives a failed result, not an
+//! error.
+//!
+//! `judge` finds out whether persons must decide about a commit although it has passed. Three modules have a runner's
+//! other work: `measure` counts cases, `release` checks a release candidate, and `review` fetches what a reviewer
+//! judges outside a run.
 
 mod base;
 mod early_fetch;
@@ -49,11 +53,11 @@ use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
 use crate::services::duty::through_outage;
 
-/// How often a result is delivered at most while gate or nodes are down.
+/// Most attempts to deliver a result while the git gate or the nodes are down.
 const DELIVERIES_MAX: usize = 12;
 /// Pause between two deliveries.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// How often a check starts at most while its setup fails on the base too.
+/// Most attempts to run a check whose setup fails on the base too. Such a failure suggests an outage.
 const SETUP_TRIES_MAX: u32 = 3;
 /// Pause between two of these tries.
 const SETUP_PAUSE: Duration = Duration::from_secs(10);
@@ -61,16 +65,17 @@ const SETUP_PAUSE: Duration = Duration::from_secs(10);
 /// A request for a named check, proven by a receipt of the journal.
 #[derive(Clone, Debug)]
 pub struct ProvenJob {
-    /// The request, and the definition.
+    /// The request, and the definition of the check.
     pub job: CheckJobV1,
     request_id: EventId,
     /// Path or URL of the repository.
     address: String,
     /// Says which tags the checkout gets.
     protection: ProtectionV1,
-    /// The keys of the check's runners. Their reports of the base count.
+    /// The keys of the check's runners. A test report for the base is accepted if one of these keys has signed it.
     runner_keys: Vec<PublicKey>,
-    /// Whether the journal and the verifiers have the rules of feature level 11 about weakened tests.
+    /// Whether the receipt lists all weakened tests, and not only the first. The journal and the verifiers support that
+    /// from feature level 11 on.
     lists_all: bool,
     /// The feature level of the journal when the job was read.
     pub feature_level: u64,
@@ -95,7 +100,8 @@ impl ProvenJob {
         )
     }
 
-    /// A clone for a commit. The protected head of the base's branch may fill the cache of the setup.
+    /// Fetches a commit into a new clone. `protected_head` is the landed head of the base's branch. Only that commit
+    /// may fill the cache of the check's setup.
     fn workspace<'a>(
         &self,
         sandbox: &'a dyn Sandbox,
@@ -106,6 +112,8 @@ impl ProvenJob {
         workspace.ci = self.ci.clone();
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
         workspace.protection = Some(self.protection.clone());
+        // A job of the queue may be built on a commit that does not contain the protected head. The clone then lacks
+        // it.
         let is_fetched = |it: &Bytes| {
             self.job.requested_optional.is_none()
                 || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
@@ -114,14 +122,15 @@ impl ProvenJob {
         Ok(workspace)
     }
 
-    /// The job's branch, or the one that a new branch has left.
+    /// The job's branch. For a new branch, the existing branch from which it starts.
     fn base_branch(&self) -> GitRef {
         let CheckRequestV1 { land, base_optional, .. } = &self.job.request;
-        let left = base_optional.as_ref().map(|it| &it.reference);
-        GitRef { reference: left.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
+        let forked_from = base_optional.as_ref().map(|it| &it.reference);
+        GitRef { reference: forked_from.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
     }
 
-    /// Builds the commit again, if a gate has built it. Returns why it is not the requested one.
+    /// If a git gate has built the commit, builds it again from the landing request, and compares the two. Returns an
+    /// obstacle if the job's commit is not what the request gives, and otherwise `None`.
     async fn check_build(&self, workspace: &Workspace<'_>) -> Result<Option<Failure>, Failure> {
         let land = &self.job.request.land;
         let git = workspace.git();
@@ -137,10 +146,12 @@ impl ProvenJob {
         }
     }
 
-    /// Why the forge's CI must not start. It has secrets, so it runs only a definition that is on the branch already.
+    /// Returns the reason why the forge's CI must not start, or `None` if it may. The CI has access to secrets, so it
+    /// may run only if the commit's defining files are the same as on the branch.
     ///
     /// # Errors
-    /// [`Failure`] if the commit has another definition from a base that has not landed. The job can run afterwards.
+    /// [`Failure`] if the commit inherits changed defining files from a base that has not landed. The job can run after
+    /// that base has landed.
     async fn ci_obstacle(&self, workspace: &Workspace<'_>, changed: &[String]) -> Result<Option<Failure>, Failure> {
         let check = &self.job.check;
         let redefines = |paths: &[String]| check.first_defining(paths.iter().map(String::as_str)).is_some();
@@ -168,14 +179,16 @@ impl ProvenJob {
         }
     }
 
-    /// Runs the check's command, and after a failure also on the base. Tries again only if the command has not run.
+    /// Runs the check's command on the commit. If that fails, also runs it on the base. Tries again only if the setup
+    /// has failed on both, in which case the command itself has not run.
     async fn run_command(
         &self,
         workspace: &Workspace<'_>,
         obstacle: Option<Failure>,
         cache: Cache,
     ) -> Result<Ran, Failure> {
-        // The journal gives a job only a few time limits, so a setup that hangs gets no second try.
+        // The journal allows a job only a small multiple of the check's time limit. So start no new try after one time
+        // limit has passed, as it has if the setup hangs.
         let until = Monotonic::now().plus(Duration::from_secs(self.job.check.time_limit_seconds));
         let mut tries = 1;
         loop {
@@ -217,7 +230,7 @@ impl ProvenJob {
             self.run_command(workspace, obstacle, cache).await?
         };
         let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
-        let list = self.keep_report(&ran);
+        let test_list = self.keep_report(&ran);
         let mut receipt = ran.receipt;
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
@@ -229,15 +242,16 @@ impl ProvenJob {
             traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
             old_tests_optional: None,
         });
-        receipt.artifact_digests.extend(list.as_deref().map(Digest::of));
+        receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
         if check.options().tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
-            // Without a tree, the repository lacks the commit.
+            // The journal counts the failures of such a check for each tree, so the receipt names the tree. There is no
+            // tree only if the repository lacks the commit.
             let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
             receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
         }
         let mut logs = judged.add_to(&mut receipt, self.lists_all);
         logs.push(ran.log);
-        logs.extend(list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
+        logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
         Ok((receipt, logs))
     }
 
@@ -250,7 +264,8 @@ impl ProvenJob {
         Some(report.to_list().into_bytes())
     }
 
-    /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
+    /// The key of the cache for the job's check on the job's branch. Each branch has its own cache, so that a branch
+    /// with fewer checks cannot put files into the cache of a stricter branch.
     pub fn cache_key(&self) -> Digest {
         Digest::of(&(self.job.check.digest(), self.job.request.land.resource.clone()).to_canonical())
     }
@@ -274,7 +289,8 @@ impl ProvenJob {
         Ok(listed.into_iter().find(|(name, _)| *name == reference).map(|(_, id)| id))
     }
 
-    /// Runs the check on a landed commit, so that later checks begin with what it leaves in its home folder.
+    /// Runs the check on a landed commit, to fill the cache. Later checks begin with the files that this run leaves in
+    /// its home folder.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
@@ -293,7 +309,8 @@ impl ProvenJob {
 }
 
 impl Client {
-    /// Checks that the proven boot policy lets the running build sign results. Work for a stop must not call this.
+    /// Checks that the proven boot policy lets the running build sign results. Work that serves a stop must not call
+    /// this, because a refused build must not prevent a stop.
     pub async fn check_service_build(&self) -> Result<(), Failure> {
         if self.for_call().await?.rosters().refuses_service(build_id) {
             return Err(Failure::new(ExitCode::Refused, "the boot policy refuses the build of this service")
@@ -302,7 +319,8 @@ impl Client {
         Ok(())
     }
 
-    /// Records the result of a job, also through an outage. It is no failure if the journal has a result already.
+    /// Records the result of a job in the journal, and retries during an outage. Also succeeds if the journal has a
+    /// result already.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the act, or after a long outage.
@@ -313,7 +331,8 @@ impl Client {
         }
     }
 
-    /// Reads the request under an index key that the leader has named. One node alone cannot make a runner run a command.
+    /// Reads the request under an index key that the leader has named, and verifies its receipt. So one node alone
+    /// cannot make a runner run a command.
     ///
     /// # Errors
     /// [`Failure`] if no receipt proves the request, or if this runner does not know where its repository is.
@@ -345,11 +364,12 @@ impl Client {
         })
     }
 
-    /// The head that a job's protected branch has reached since the request, if the journal and the repository agree on it.
-    /// `None` during a stop, in which no check may start.
+    /// The new head of a job's protected branch, if the branch has moved since the request. `None` if it has not moved,
+    /// or if the journal and the repository disagree about the head. Also `None` during a stop, in which no check may
+    /// start.
     ///
     /// # Errors
-    /// [`Failure`] if the branch is free, or if the repository or the nodes do not answer.
+    /// [`Failure`] if the branch is not protected, or if the repository or the nodes do not answer.
     pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
         let request = &proven.job.request;
         let client = self.for_call().await?;
@@ -376,8 +396,9 @@ impl Client {
         Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
     }
 
-    /// The base of a job with a setup, if a landing has made it the head of a protected branch. A job of the queue gets
-    /// that head also if its own base has not landed.
+    /// The commit that may fill the cache of the job's setup: the journal's head of the protected branch. For a job
+    /// outside the queue, that head must also be the job's base. A job of the queue gets the head even if its own base
+    /// has not landed. `None` if there is no such commit.
     async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
         // Only the cache of a setup needs the head.
         proven.job.check.terms.setup_optional.as_ref()?;
@@ -389,7 +410,7 @@ impl Client {
     /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.
     ///
     /// # Errors
-    /// [`Failure`] if there is no result in the journal.
+    /// [`Failure`] if no result could be recorded in the journal.
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
         let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;

@@ -1,4 +1,7 @@
-//! Tries a check before it judges a landing: it must pass on the branch's head, and fail if the sources are broken.
+//! Runs the *trial* of a check, which shows whether the check works before it is used for landings.
+//!
+//! The check must pass on the head of the default branch, and must fail on a copy in which every source file is broken
+//! on purpose. The program `redlatch-runner` runs the trial in its sandbox.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +24,7 @@ use crate::trial_result::{USED_OVERLAY, WARNING};
 pub use crate::trial_result::{FILE, Trial};
 pub use redlatch_journal::summary::TrialVerdict;
 
-/// The argument with which `redlatch-runner` runs a trial. The next one is a file with the [`Request`].
+/// The argument with which `redlatch-runner` runs a trial. The next argument is a file with the [`Request`].
 pub const COMMAND: &str = "try";
 
 /// The endings of the files that a trial breaks. It also breaks executable files.
@@ -29,7 +32,7 @@ const SOURCE_ENDINGS: [&str; 30] = [
     "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
     "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm", "swift", "sh",
 ];
-/// Not valid in any of these languages.
+/// The content of a broken file. It is not valid in any of these languages.
 const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
 
 /// What `redlatch-runner` needs for a trial.
@@ -47,8 +50,8 @@ pub struct Request<S> {
     pub folder: PathBuf,
 }
 
-/// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
-/// because the branch fills its cache.
+/// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must not be
+/// shared with a runner's jobs, because the trial fills the sandbox's cache from that branch.
 ///
 /// # Errors
 /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
@@ -144,7 +147,8 @@ fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
              others"
         ));
     }
-    // The defaults for settings, such as conftest.py, are meant to match in the folders of tests.
+    // Ignore the patterns that begin with `**/`, unless the command names their file. They are the defaults for files
+    // with settings, such as conftest.py, and are meant to match inside the folders of tests too.
     let mut named = check.defining_patterns();
     named.retain(|pattern| match pattern.as_str().strip_prefix("**/") {
         Some(name) => check.command.as_str().contains(name),
@@ -160,6 +164,7 @@ fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
     warnings
 }
 
+/// The text for a check that fails on the branch's head, with the likely cause and the end of the log.
 fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
     let found = &receipt.verdict_and_findings;
     let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
@@ -179,14 +184,14 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
     )
 }
 
-/// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
+/// The mode and path of each source file in the output of `git ls-tree -r -z`. Tests and defining paths are left out.
 fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     let is_kept = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
     // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
     let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
     let is_source = |mode, path| mode == "100755" || (mode == "100644" && has_ending(path));
-    // The script that a command names is the check, whatever its name.
+    // A script that the command names is part of the check, so it is not broken either.
     let is_named = |path| check.command.as_str().split_whitespace().any(|it| it == path);
     entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()
 }

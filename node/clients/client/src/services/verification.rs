@@ -1,4 +1,8 @@
-//! A runner checks the agent's claim, and signs what it found.
+//! Lets a runner verify an agent's *claim* that a step of a mission is done, and sign what it has found.
+//!
+//! The step's *contract* says how to verify the claim, and its `place` is the repository or host that the claim is
+//! about. The runner either runs a command, or reads a target. A *readback* is its signed statement of what it has
+//! read.
 //!
 //! ```text
 //!   command        ─▶ run on the claimed commit, as by redlatch gate attest ─▶ gate receipt ─┐
@@ -53,12 +57,13 @@ pub struct Verify {
     /// URLs below which the server shows everything without a login, so that a 404 means absent. Adds
     /// to `missions.public` of the configuration.
     pub public: Vec<String>,
-    /// PEM file with the only authorities that may have certified the host of a URL. Default: those of the system.
+    /// PEM file with the only certificate authorities to trust when reading a URL. Default: those of the system.
     pub authority: Option<PathBuf>,
 }
 
 impl Client {
-    /// Verifies the current claim of a mission as a runner. A contract with a command runs a check.
+    /// Verifies the current claim of a mission as a runner. If the contract has a command, the command runs as a check,
+    /// without a sandbox.
     ///
     /// # Errors
     /// [`Failure`] if the claim does not hold, or if the runner cannot check it.
@@ -80,7 +85,7 @@ impl Client {
     /// seconds, and only if persons have confirmed it or `allowed` lists it. Returns whether the claim holds.
     ///
     /// # Errors
-    /// [`Failure`] if the journal has no result, for example because this runner may not verify the claim.
+    /// [`Failure`] if no result was recorded in the journal, for example because this runner may not verify the claim.
     pub async fn serve_mission(
         &self,
         mission: MissionNumber,
@@ -112,13 +117,14 @@ struct Verification<'a> {
     signer: Signer,
     facts: MissionFacts,
     contract: ContractV1,
+    /// The digest that the agent has claimed: that of a commit, or of the content of a target.
     claimed: Digest,
 }
 
 /// What a runner has found.
 enum Found {
     Proof(RunnerEvidence),
-    /// The receipt that says why the claim does not hold, and the same for the caller.
+    /// The claim does not hold. The receipt gives the reason to the journal, and the failure gives it to the caller.
     Failure(Box<GateReceiptV1>, Failure),
 }
 
@@ -127,7 +133,7 @@ impl Verification<'_> {
     async fn record(&self, found: Found) -> Result<MissionChanged, Failure> {
         let client = self.client;
         let mission = self.arguments.mission;
-        // A command may have run for long.
+        // Restart the deadline, because a command may have run for a long time.
         client.restart_deadline();
         let (evidence, failure) = match found {
             Found::Proof(evidence) => (evidence, None),
@@ -136,7 +142,8 @@ impl Verification<'_> {
         let submitted = async {
             let head = match &evidence {
                 RunnerEvidence::Readback(_) => self.facts.state.head,
-                // A receipt is about a commit. So it still counts if the agent has recorded something else meanwhile.
+                // A receipt is about a commit, so it stays valid if the mission has had further events meanwhile.
+                // Submit it with the number of the mission's newest event.
                 _ => fetch_head(client, mission).await?,
             };
             let reading = MissionReadingV1 { mission, head, contract: self.contract.clone(), evidence };
@@ -156,7 +163,7 @@ impl Verification<'_> {
         self.signer.seal(self.client.rosters().scope(), record)
     }
 
-    /// The run that the contract asks for. An agent chose the command, so no policy may require a check of its name.
+    /// Describes the run of the contract's command. `gate_id` explains the name under which it runs.
     fn attest(&self, repo: &str, commit: &str) -> Result<Attest, Failure> {
         let arguments = self.arguments;
         let contract = &self.contract;
@@ -175,17 +182,20 @@ impl Verification<'_> {
         })
     }
 
+    /// The result for a claim that is false although no command has run.
     fn refuted(&self, failure: Failure) -> Result<Found, Failure> {
+        // Drop the prefix `refused: CODE: ` from the text.
         let reason = failure.text.splitn(3, ": ").last().unwrap_or_default();
         let receipt = self.attest("", "")?.refutation(self.claimed, reason);
         Ok(Found::Failure(Box::new(receipt), failure))
     }
 
-    /// What the mission has landed last in the contract's repository.
+    /// The commit that the mission has landed last in the contract's repository.
     fn landed(&self) -> Option<&Bytes> {
         self.facts.state.delivery.landed.get(&self.contract.place)
     }
 
+    /// Reads the contract's URL, ref or file, and compares the content with the claim.
     async fn read(&self) -> Result<Found, Failure> {
         let seen = target::read(&self.contract, &sources(self.arguments, self.client)).await?;
         let record = match readback(&self.facts, &self.contract, self.claimed, &seen) {
@@ -205,7 +215,8 @@ impl Verification<'_> {
         let configured = client.config().address_of(contract.place.as_str());
         let repo = arguments.repo.as_deref().or(configured).unwrap_or(".");
         let commit = commit(arguments, facts, contract, self.claimed, repo, client.reporter())?;
-        // A commit that contains the mission's landing is of its repository.
+        // Make sure that the commit belongs to the contract's repository. After a landing of the mission that is not
+        // needed here, because `attest::check` then requires the commit to contain that landing.
         if self.landed().is_none() {
             ancestry::check(client, &contract.place, repo, &commit).await?;
         }
@@ -265,7 +276,8 @@ impl Verification<'_> {
     }
 }
 
-/// The current contract and the claimed value. Refuses now what the journal would refuse after the runner's work.
+/// Returns the current contract and the claimed value. Fails early if there is no claim that this runner may verify,
+/// because the journal would refuse the result after all the work.
 fn to_verify(
     facts: &MissionFacts,
     contract: Option<ContractV1>,
@@ -297,7 +309,8 @@ fn to_verify(
     Ok((contract, claim.value))
 }
 
-/// The full id of the claimed commit. Refuses another commit before its command runs.
+/// The full id of the claimed commit. Fails if the caller has named a different commit, so that the command does not
+/// run in vain.
 fn commit(
     arguments: &Verify,
     facts: &MissionFacts,
@@ -321,14 +334,15 @@ fn commit(
     )))
 }
 
-/// The name of the check in a mission's receipts. Policies accept a receipt by this name alone, and an agent chose the
-/// command. So the name must not be that of a check which a policy requires, or of a repository.
+/// The name of the check in a mission's receipts. A policy accepts a receipt by the name of its check alone, and here
+/// an agent has chosen the command. So this name must differ from the name of every check that a policy requires, and
+/// from the name of every repository.
 fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
     let name = format!("mission/{}", mission.id()).parse::<Name>();
     name.map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// What the runner's configuration and its options allow.
+/// The repositories, hosts and folder from which the runner may read, according to its configuration and its options.
 fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
     let mut allowed = client.mission_sources().clone();
     for (name, address) in &client.config().repositories {
@@ -345,13 +359,14 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
     }
 }
 
-/// The runner's statement. Refuses with the journal's code if the statement would prove nothing.
+/// Builds the runner's statement of what it has read. If the statement would not prove the claim, fails with the
+/// refusal code that the journal would return.
 fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: &Seen) -> Result<ReadbackV1, Failure> {
     let content = seen.content.as_deref();
     let expected = &contract.expected;
     let result = target::result(content, expected);
     let is_expected = result == *expected;
-    // A claim about the expected line says nothing about the other lines.
+    // An agent may claim only the expected line instead of the whole content. The other lines then do not matter.
     let content_digest = if is_expected && claimed == target::expected_value(contract) {
         claimed
     } else {

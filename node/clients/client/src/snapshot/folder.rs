@@ -1,4 +1,8 @@
-//! Reads the folder of a saved journal: its signed head, and its leaves on all processors.
+//! Reads the folder of a saved journal: checks its signed head, and replays its leaves.
+//!
+//! The *head* is the journal's length and root hash. A *bundle* is one file of consecutive leaves. To *decide a leaf
+//! again* is to replay it through the journal's rules. All processors check signatures, and one thread replays in
+//! order.
 //!
 //! ```text
 //!   bundle 0 ─▶ thread 0 ─┐
@@ -7,7 +11,8 @@
 //!     read, check signatures
 //! ```
 //!
-//! The memory holds one state and a few bundles, however long the journal is. Counting cases adds a record per action.
+//! However long the journal is, only one state and a few bundles are in memory. If the caller also counts cases, one
+//! record for each action is added.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;
@@ -40,7 +45,7 @@ use crate::progress::{Progress, Reporter};
 /// How many bundles each thread checks ahead.
 const BUNDLES_AHEAD: usize = 2;
 
-/// What to do if the files are unchanged, and a leaf does not follow from the leaves before it.
+/// The hint for a replay that fails although the files match the signed head.
 const UNREPLAYABLE_HINT: &str = "the files are what the nodes have signed, and this redlatch cannot decide them again: use the newest version. If it fails too, report it, and keep the earlier backups";
 
 /// A head that nodes and witnesses have signed.
@@ -150,12 +155,12 @@ pub(crate) fn lock(path: &Path, lock: Lock, reporter: &Reporter) -> Result<File,
     Ok(folder)
 }
 
-/// Locks a folder that must have a saved journal.
+/// Locks a folder, and checks that it contains a saved journal.
 ///
 /// # Errors
-/// [`Failure`] that says which path is needed instead.
+/// [`Failure`] if it contains no saved journal. The hint says which path is needed instead.
 pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File, Failure> {
-    // Other errors, such as a missing permission, come with the lock.
+    // Other errors, such as a missing permission, are reported by `lock`.
     if path.try_exists().is_ok() && !path.is_dir() {
         return Err(no_journal(path));
     }
@@ -167,14 +172,14 @@ pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File
 /// The signed head of a saved journal.
 ///
 /// # Errors
-/// [`Failure`] if there is none, or if its signatures or the rosters are not valid.
+/// [`Failure`] if the folder has no head, or if its signatures or the rosters are not valid.
 pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
     let head = stored_head(folder)?;
     let genesis = folder.genesis()?.open::<GenesisV1>();
     let genesis = genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
     let rosters = RosterChain::of_genesis(genesis.record());
     let mut rosters = rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
-    // An interrupted save may have stored the rosters of later leaves.
+    // Use only the roster changes that the head covers. An interrupted save may have stored later ones.
     let size = checkpoint(&head)?.size;
     let mut links = folder.rosters()?;
     links.retain(|it| it.proof.index < size);
@@ -200,7 +205,8 @@ pub fn replay(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Resu
     replay_first(folder, size, to, None, reporter)
 }
 
-/// Decides all leaves that a head covers again, and compares them with it. The folder need not have this head yet.
+/// Replays all leaves that a head covers, and compares the result with the head. The head need not be stored in the
+/// folder yet.
 ///
 /// # Errors
 /// As [`replay`], and if the head covers other leaves.
@@ -218,7 +224,7 @@ pub(super) fn replay_counting(
     let Checkpoint { size, root, .. } = head.checkpoint;
     let missing = folder.first_missing(size);
     if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
-        // Fail before the long work.
+        // Reading the missing bundle fails, which reports it before the long replay.
         folder.leaves(bundle)?;
     }
     let replay = replay_first(folder, size, size, cases, reporter).map_err(|failure| {
@@ -251,17 +257,17 @@ fn replay_first(
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let mut progress = Meter::new("checked", 0, to, reporter);
     thread::scope(|scope| {
-        let mut checked = Vec::new();
+        let mut receivers = Vec::new();
         for first in 0..threads {
             let (sender, receiver) = sync_channel(BUNDLES_AHEAD);
             let mut bundles = bundles().skip(first).step_by(threads);
-            // Once the replay has failed, there is no receiver.
+            // If the replay fails, it drops the receiver. Sending then fails, which ends the thread.
             scope.spawn(move || bundles.all(|bundle| sender.send(check(folder, bundle)).is_ok()));
-            checked.push(receiver);
+            receivers.push(receiver);
         }
         let mut replay = Replay::default();
-        for (bundle, checked) in bundles().zip(checked.iter().cycle()) {
-            let leaves = checked.recv().expect("a thread sends each of its bundles")?;
+        for (bundle, receiver) in bundles().zip(receivers.iter().cycle()) {
+            let leaves = receiver.recv().expect("a thread sends each of its bundles")?;
             for (position, leaf) in (bundle.first()..to).zip(leaves) {
                 let leaf = leaf?;
                 let event = leaf.event().word();
@@ -309,12 +315,12 @@ fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
 /// Number of leaves of a saved journal.
 ///
 /// # Errors
-/// [`Failure`] if the folder has none.
+/// [`Failure`] if the folder has no saved journal.
 pub(crate) fn size(folder: &TileFolder) -> Result<u64, Failure> {
     Ok(checkpoint(&stored_head(folder)?)?.size)
 }
 
-/// What a head says.
+/// Parses the text of a head: the journal's name, length and root hash. Checks no signature.
 ///
 /// # Errors
 /// [`Failure`] if it is not the head of a journal.

@@ -1,5 +1,6 @@
-//! Lists the saved journals in a folder. It checks their heads and whether all files are there, and
-//! decides no leaf.
+//! Lists the saved journals in a folder, for `redlatch snapshot list`.
+//!
+//! It checks the signatures of each journal's head, and that no file is missing. It does not replay the leaves.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ pub fn list(path: &Path) -> Result<ListedJournals, Failure> {
     Ok(ListedJournals { journals })
 }
 
-/// The folders in a folder, sorted by name. The folder itself, if it has a saved journal.
+/// The folders to examine: `path` itself if it contains a saved journal, and otherwise its subfolders, sorted by name.
 fn folders(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     if TileFolder::new(path).checkpoint()?.is_some() {
         return Ok(vec![path.to_owned()]);
@@ -33,7 +34,7 @@ fn folders(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(folders)
 }
 
-/// Describes a saved journal. `None` if the folder has none.
+/// Describes a saved journal. `None` if the folder has neither a head nor a genesis.
 pub(super) fn describe(path: &Path) -> Option<ListedJournal> {
     let folder = TileFolder::new(path);
     if matches!(folder.checkpoint(), Ok(None)) && folder.genesis().is_err() {

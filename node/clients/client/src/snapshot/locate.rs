@@ -1,4 +1,6 @@
-//! Explains a path that is not the folder of a saved journal, and says which path is needed.
+//! Builds the error for a user who has named a path that is not the folder of a saved journal.
+//!
+//! It looks for a saved journal above and below that path, so that the hint can say which path is needed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -60,7 +62,7 @@ fn folder_hint(path: &Path) -> String {
     }
 }
 
-/// The hint for a part of a saved journal.
+/// The hint for a path that lies inside a saved journal. `None` if no folder above the path has a saved journal.
 fn hint_above(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
     let folder = path.ancestors().skip(1).find(|it| has_journal(it))?;

@@ -1,4 +1,4 @@
-//! Reports how far a long call is, and how fast.
+//! Reports the progress and the speed of a long call that works through the journal's leaves, such as a backup.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub struct Meter {
     /// Leaves of the whole journal.
     size: u64,
     begun: Monotonic,
-    /// When the next line is due.
+    /// When the next line is due, measured from `begun`.
     next: Duration,
     reporter: Reporter,
 }
@@ -45,12 +45,12 @@ impl Meter {
 
     fn line(&self, done: u64, elapsed: Duration) -> Progress {
         let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
-        let new = done.saturating_sub(self.first);
+        let done_in_this_call = done.saturating_sub(self.first);
         Progress::Leaves {
             verb: self.verb,
             done,
             size: self.size,
-            per_second: new.saturating_mul(1_000) / millis.max(1),
+            per_second: done_in_this_call.saturating_mul(1_000) / millis.max(1),
         }
     }
 }

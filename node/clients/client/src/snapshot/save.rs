@@ -5,10 +5,13 @@
 //!                        ─▶ rosters ─▶ checkpoint ─▶ old partial tiles are removed
 //! ```
 //!
-//! The checkpoint is replaced after everything that it covers was read back and checked. So a run that fails or is
-//! interrupted leaves the earlier backup complete. The next run uses the full bundles that this one has written.
+//! The folder stores leaves in files called *bundles*, and their hashes in *tiles*. Its file `checkpoint` holds the
+//! signed *head*: the journal's length and root hash. That file is replaced only after everything that the new head
+//! covers was read back and checked. So a run that fails or is interrupted leaves the earlier backup complete. The next
+//! run reuses the full bundles that the interrupted run has written.
 //!
-//! An export checks the files and decides no leaf. So an auditor also gets a journal with a bad leaf.
+//! A backup replays ("decides again") every leaf. An export only checks the hashes, so that an auditor can also obtain
+//! a journal with a bad leaf.
 
 use std::path::Path;
 use std::time::Duration;
@@ -41,7 +44,8 @@ use crate::failure::{Failure, refused};
 use crate::progress::Reporter;
 use crate::tail::{Next, Tail};
 
-/// How long a node may take to say what it has. Another node may have as much.
+/// How long a node may take to report the length of its signed journal. The wait is short, because another node may
+/// have the same head.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause before the nodes are asked again for the proof of a new roster.
 const ROSTER_RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -53,13 +57,14 @@ const NEW_FOLDER: &str = "save to a new folder, and keep this one for an investi
 /// Where the saved journal ends.
 #[derive(Clone, Copy, Debug)]
 pub enum Source<'a> {
-    /// At a new checkpoint, which the journal records.
+    /// At a new leaf, in which the journal records the digest of its state for this backup.
     Checkpoint,
-    /// At the last head that nodes and witnesses have signed.
+    /// At the last head that nodes and witnesses have signed. This is an export: the leaves are not replayed.
     LastHead,
     /// At the last signed head that this node has. It needs no other node.
     Node(&'a str),
-    /// As [`Source::LastHead`], but a bad leaf fails the save. Every reader can make such a backup.
+    /// As [`Source::LastHead`], but a bad leaf fails the save. Every client that may read the journal can make such a
+    /// backup.
     CheckedHead,
 }
 
@@ -102,16 +107,16 @@ impl Client {
             Source::Checkpoint => checkpoint(&client).await.map_err(without_majority)?,
             Source::LastHead | Source::CheckedHead | Source::Node(_) => last_head(&client, &nodes).await?,
         };
-        let before = saved.map_or(0, |it| it.size);
-        let new = folder::checkpoint(&head)?;
-        if is_covered(&folder, saved, &new)? {
+        let saved_size = saved.map_or(0, |it| it.size);
+        let new_checkpoint = folder::checkpoint(&head)?;
+        if is_covered(&folder, saved, &new_checkpoint)? {
             let head = folder::signed_head(&folder).map_err(unusable)?;
             check(&folder, &head, source, reporter)?;
         } else {
-            let writer = LeafWriter::open(&folder, before)?;
-            let writer = add_leaves(&client, &nodes, writer, &new).await?;
-            let rosters = rosters(&mut client, &folder, new.size, writer.last_roster()).await?;
-            finish(&folder, before, &head, &rosters, source, reporter)?;
+            let writer = LeafWriter::open(&folder, saved_size)?;
+            let writer = add_leaves(&client, &nodes, writer, &new_checkpoint).await?;
+            let rosters = rosters(&mut client, &folder, new_checkpoint.size, writer.last_roster()).await?;
+            finish(&folder, saved_size, &head, &rosters, source, reporter)?;
         }
         let head = folder::signed_head(&folder).map_err(unusable)?;
         folder.check_act().map_err(unusable)?;
@@ -123,7 +128,7 @@ impl Client {
             folder: path.display().to_string(),
             origin: head.checkpoint.origin.to_string(),
             leaves: size.into(),
-            new_leaves: size.saturating_sub(before).into(),
+            new_leaves: size.saturating_sub(saved_size).into(),
             signed_at: head.signed_at(),
             signers: [&head.nodes[..], &head.witnesses].concat(),
         };
@@ -137,19 +142,19 @@ impl Client {
 /// [`Failure`] if the leaves do not lead to the head, or if the folder has another journal.
 pub fn store(folder: &TileFolder, leaves: &[Vec<u8>], head: &Note, rosters: &RosterChain) -> Result<(), Failure> {
     let saved = check_saved(folder, rosters.origin().organism)?;
-    let before = saved.map_or(0, |it| it.size);
-    let mut writer = LeafWriter::open(folder, before)?;
-    for (_, leaf) in (0..).zip(leaves).filter(|(position, _)| *position >= before) {
+    let saved_size = saved.map_or(0, |it| it.size);
+    let mut writer = LeafWriter::open(folder, saved_size)?;
+    for (_, leaf) in (0..).zip(leaves).filter(|(position, _)| *position >= saved_size) {
         writer.add(leaf.clone())?;
     }
     writer.finish()?;
-    finish(folder, before, head, rosters, Source::Checkpoint, &Reporter::default())
+    finish(folder, saved_size, head, rosters, Source::Checkpoint, &Reporter::default())
 }
 
 /// Reads all files of the earlier backup. Returns its head, or `None` if the folder has no backup yet.
 pub(super) fn check_saved(folder: &TileFolder, organism: OrganismId) -> Result<Option<Checkpoint>, Failure> {
     let path = folder.path().display();
-    // A folder that has lost its checkpoint still has its genesis.
+    // Identify the organism by the genesis, which is there even if the folder has lost its checkpoint.
     let genesis = folder.genesis().ok();
     let genesis = genesis.and_then(|it| it.open::<GenesisV1>().ok());
     let genesis = genesis.map(|it| it.record().organism_id());
@@ -173,7 +178,8 @@ pub(super) fn check_saved(folder: &TileFolder, organism: OrganismId) -> Result<O
     Ok(Some(saved))
 }
 
-/// Whether the earlier backup already has all leaves of the new head. A node that lags has an earlier head.
+/// Whether the earlier backup already has all leaves of the new head. The backup can even be longer, because a node
+/// that lags reports an earlier head. Fails if the backup and the head contradict each other.
 pub(super) fn is_covered(folder: &TileFolder, saved: Option<Checkpoint>, new: &Checkpoint) -> Result<bool, Failure> {
     let Some(saved) = saved else {
         return Ok(false);
@@ -188,10 +194,11 @@ pub(super) fn is_covered(folder: &TileFolder, saved: Option<Checkpoint>, new: &C
     if saved.origin == new.origin && root == new.root { Ok(true) } else { Err(other_journal(folder, new)) }
 }
 
-/// Checks the leaves under the new head. Only then replaces the head over the first `before` leaves.
+/// Checks the leaves that the new head covers, and only then stores that head. `saved_size` is the number of leaves in
+/// the earlier backup, whose partial tiles are then removed.
 pub(super) fn finish(
     folder: &TileFolder,
-    before: u64,
+    saved_size: u64,
     head: &Note,
     rosters: &RosterChain,
     source: Source<'_>,
@@ -202,10 +209,10 @@ pub(super) fn finish(
     check(folder, &signed, source, reporter)?;
     folder.store_rosters(rosters.links())?;
     folder.store_checkpoint(head)?;
-    Ok(folder.remove_outdated(before, signed.checkpoint.size)?)
+    Ok(folder.remove_outdated(saved_size, signed.checkpoint.size)?)
 }
 
-/// Decides the leaves of a backup again, as a restore will.
+/// Replays the leaves of a backup, as a restore will. Does nothing for an export.
 fn check(folder: &TileFolder, head: &SignedHead, source: Source<'_>, reporter: &Reporter) -> Result<(), Failure> {
     match source {
         Source::LastHead => Ok(()),
@@ -231,7 +238,7 @@ async fn add_leaves<'a>(
     let is_resumed = writer.resume(head.size)?;
     fetch(client, nodes, &mut writer, head.size).await?;
     if is_resumed && writer.root() != head.root {
-        // The interrupted run may have left damaged files.
+        // The interrupted run may have left damaged files, so fetch again without reusing them.
         writer = begin;
         fetch(client, nodes, &mut writer, head.size).await?;
     }
@@ -262,7 +269,8 @@ async fn fetch(client: &Client, nodes: &Nodes, writer: &mut LeafWriter<'_>, size
     Ok(())
 }
 
-/// The rosters of the first `size` leaves. The last one must be `last` or later.
+/// The chain of the rosters in the first `size` leaves. Keeps asking the nodes until the chain reaches the roster
+/// `last`, or until the deadline.
 async fn rosters(
     client: &mut Client,
     folder: &TileFolder,
@@ -292,7 +300,8 @@ async fn rosters(
     }
 }
 
-/// Says what to do if too few nodes or witnesses answer. A checkpoint with an unknown outcome does no harm.
+/// Adds a hint to a failure that means that too few nodes or witnesses answer. An unknown outcome is reported as
+/// unavailable, because repeating a checkpoint does no harm.
 fn without_majority(failure: Failure) -> Failure {
     match failure.code {
         ExitCode::Unavailable | ExitCode::Indeterminate => Failure { code: ExitCode::Unavailable, ..failure }
@@ -306,7 +315,7 @@ async fn checkpoint(client: &Client) -> Result<Note, Failure> {
     let submitted = client.submit(&RawCommand::Checkpoint).await?;
     let first = submitted.leaves.start;
     submitted.accepted().map_err(refused)?;
-    // Other commands of the same entry can come first.
+    // Search for the leaf with the record, because other commands in the same Raft entry can come first.
     let mut leaves = Tail::new(&client.nodes, first);
     let until = Monotonic::now().plus(client.deadline());
     while let Some(leaf) = leaves.next(until).await? {
@@ -339,8 +348,8 @@ async fn last_head(client: &Client, nodes: &Nodes) -> Result<Note, Failure> {
     if size == 0 {
         return Err(failure.into());
     }
-    // The last leaf may be a stop or a freeze, whose receipt comes without witnesses.
-    // So ask for the highest head over the first leaf.
+    // Ask for the receipt of the first leaf, which comes with the highest head that the witnesses have signed. The last
+    // leaf would not do: it may be a stop or a freeze, whose receipt needs no witnesses.
     head_over(client, nodes, 0).await
 }
 

@@ -1,5 +1,8 @@
 //! Checks a saved journal from its files alone. This asks no node and needs no configuration.
 //!
+//! To *decide a leaf again* is to replay it through the journal's rules. A *tile* is one file of the journal's hashes.
+//! A *measurement* is a runner's signed count of the cases in a track record.
+//!
 //! | check | finds |
 //! |---|---|
 //! | every leaf is decided again | a changed, missing or invented leaf |
@@ -48,7 +51,8 @@ pub fn verify(path: &Path, reporter: &Reporter) -> Result<(VerifiedJournal, Sign
 }
 
 impl VerifiedJournal {
-    /// The failure of an audit, if a runner has reported other numbers. Such a journal is still a good backup.
+    /// The failure of an audit, if a runner's measurement differs from the numbers that the leaves give. Such a journal
+    /// is still a good backup.
     pub fn audit_failure(&self) -> Option<Failure> {
         let FalseMeasurement { position, runner } = self.false_measurements.first()?;
         let text = format!("leaf {position}: the measurement of {runner} does not follow from the leaves before it");
@@ -84,7 +88,7 @@ pub(super) fn check_all(folder: &TileFolder, reporter: &Reporter) -> Result<(Sig
     Ok((head, state, cases))
 }
 
-/// Decides all leaves that a head covers again. Returns the state that they lead to.
+/// Replays all leaves that a head covers. Returns the state that they lead to.
 pub(super) fn check_leaves(
     folder: &TileFolder,
     head: &SignedHead,

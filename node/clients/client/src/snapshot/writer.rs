@@ -1,6 +1,7 @@
 //! Writes leaves into the folder of a saved journal, bundle by bundle, with the hashes over them.
 //!
-//! It keeps one bundle in memory. It does not check the leaves: the caller compares the root with a signed head.
+//! A *bundle* is one file of consecutive leaves, and a *tile* is one file of hashes. The writer keeps one bundle in
+//! memory. It does not check the leaves: the caller compares the root with a signed head.
 
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile, TileWriter};
 use redlatch_tiles::TileFolder;
@@ -56,12 +57,13 @@ impl<'a> LeafWriter<'a> {
         self.tiles.frontier().root()
     }
 
-    /// The last roster that an added leaf puts into force. 0 if none does.
+    /// The last roster that an added leaf puts into force. 0 if no added leaf changes the roster.
     pub(super) fn last_roster(&self) -> RosterEpoch {
         self.last_roster
     }
 
-    /// Takes full bundles up to this size that an interrupted run has left. Returns whether there were any.
+    /// Reuses the full bundles that an interrupted run has left in the folder, up to `size` leaves. Returns whether any
+    /// bundle was reused.
     pub(super) fn resume(&mut self, size: u64) -> Result<bool, Failure> {
         let first = self.size();
         for bundle in tiles::bundles(first, size).take_while(|it| it.width == TILE_WIDTH) {
@@ -70,8 +72,8 @@ impl<'a> LeafWriter<'a> {
             let Some(leaves) = leaves.filter(|it| it.starts_with(&self.bundle)) else {
                 break;
             };
-            let known = self.bundle.len();
-            for leaf in leaves.into_iter().skip(known) {
+            let already_added = self.bundle.len();
+            for leaf in leaves.into_iter().skip(already_added) {
                 let is_stored = true;
                 self.append(leaf, is_stored)?;
             }
@@ -85,6 +87,7 @@ impl<'a> LeafWriter<'a> {
         self.append(leaf, is_stored)
     }
 
+    /// Adds a leaf, and writes each file that it completes. `is_stored` says that the leaf's bundle is on disk already.
     fn append(&mut self, leaf: Vec<u8>, is_stored: bool) -> Result<(), Failure> {
         let event = Event::from_canonical(&leaf).ok();
         if let Some(Event::Bootstrapped(_, genesis)) = &event {
@@ -93,16 +96,16 @@ impl<'a> LeafWriter<'a> {
         if let Some(roster) = event.as_ref().and_then(Event::roster) {
             self.last_roster = roster.roster_epoch;
         }
-        let full = self.tiles.append(leaf_hash(&leaf));
+        let full_tiles = self.tiles.append(leaf_hash(&leaf));
         self.bundle.push(leaf);
-        // The first full tile has the hashes of this bundle.
-        if let Some((tile, _)) = full.first() {
+        // A tile becomes full only when the bundle does. The first of the full tiles has the hashes of this bundle.
+        if let Some((tile, _)) = full_tiles.first() {
             let leaves = std::mem::take(&mut self.bundle);
             if !is_stored {
                 self.folder.store_leaves(*tile, &leaves)?;
             }
         }
-        for (tile, hashes) in &full {
+        for (tile, hashes) in &full_tiles {
             self.folder.store_hashes(*tile, hashes)?;
         }
         Ok(())

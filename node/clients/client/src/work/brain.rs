@@ -1,4 +1,5 @@
-//! Asks the brain. The brain is the separate program `redlatch-brain`, so that no caller links a parser.
+//! Asks the brain a question, by starting the program `redlatch-brain`. The brain is a separate program so that its
+//! callers need not link its parsers for source code.
 //!
 //! ```text
 //!   Brain ── Request as JSON ─▶ redlatch-brain OPTIONS ask ── JSON ─▶ Answer, or Failure
@@ -42,8 +43,8 @@ const MESSAGE_LINES: usize = 5;
 
 /// Finds the program: beside the running program, or else on the PATH.
 pub fn program() -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe().map(|it| it.canonicalize().unwrap_or(it));
-    let beside = own.ok().map(|it| it.with_file_name(PROGRAM));
+    let running_program = std::env::current_exe().map(|it| it.canonicalize().unwrap_or(it));
+    let beside = running_program.ok().map(|it| it.with_file_name(PROGRAM));
     let on_path = || Some(environment::program(PROGRAM)).filter(|it| it.is_absolute());
     let found = beside.filter(|it| it.is_file()).or_else(on_path);
     found.ok_or_else(|| {
@@ -67,7 +68,7 @@ impl Brain {
         Ok(Brain::with_program(program()?, repository))
     }
 
-    /// Like [`Brain::of_clone`], with this program.
+    /// Like [`Brain::of_clone`], with the given path of the brain's program.
     pub fn with_program(program: PathBuf, repository: &Path) -> Brain {
         let brain = Brain { program, options: Vec::new(), has_variables: false };
         brain.option("--repo", repository)
@@ -76,7 +77,7 @@ impl Brain {
     /// Adds an option of the program, such as `--at`, `--cache` or `--config`.
     #[must_use]
     pub fn option(mut self, name: &str, value: impl AsRef<OsStr>) -> Brain {
-        // One word, so that no value can pass for an option.
+        // Pass `NAME=VALUE` as one argument, so that a value is never mistaken for an option.
         let mut word = OsString::from(format!("{name}="));
         word.push(value);
         self.options.push(word);
@@ -90,7 +91,8 @@ impl Brain {
         self
     }
 
-    /// Passes on the `REDLATCH_` variables. Only for a process whose own configuration is a client's.
+    /// Passes on the `REDLATCH_` variables. Use it only if this process is configured as a client, because the brain
+    /// reads those variables as a client's configuration.
     #[must_use]
     pub fn with_variables(mut self) -> Brain {
         self.has_variables = true;
@@ -98,10 +100,11 @@ impl Brain {
     }
 
     /// Starts the program for one request. Kills it after the time `within`, or when the caller drops this future. To
-    /// let a long ingest go on, spawn the call and wait for the task.
+    /// let a long ingest (the indexing of a repository) continue after the caller gives up, spawn this call as a task,
+    /// and wait for that task.
     ///
     /// # Errors
-    /// The program's own [`Failure`]. After the time, one with [`ExitCode::Unavailable`].
+    /// The program's own [`Failure`]. After the time limit, a failure with [`ExitCode::Unavailable`].
     pub async fn ask(&self, request: &Request, within: Duration) -> Result<Answer, Failure> {
         let failed = |why: io::Error| error(format!("cannot run {}: {why}", self.program.display())).hint(INSTALL);
         let request = serde_json::to_vec(request).map_err(|it| failed(it.into()))?;
@@ -139,7 +142,7 @@ async fn exchange(mut child: Child, request: &[u8]) -> io::Result<Output> {
         return Err(io::ErrorKind::BrokenPipe.into());
     };
     let write = async move {
-        // A program that ends before it reads says why in its output.
+        // Ignore a failed write. If the program ends before it reads the request, its output says why.
         let _ = stdin.write_all(request).await;
         Ok::<_, io::Error>(())
     };
@@ -148,6 +151,7 @@ async fn exchange(mut child: Child, request: &[u8]) -> io::Result<Output> {
     Ok(Output { status: child.wait().await?, stdout, stderr })
 }
 
+/// Parses the program's output as an answer, or as the failure that the program reports.
 fn answer_of(output: &Output) -> Result<Answer, Failure> {
     if output.stdout.len() as u64 >= ANSWER_BYTES_MAX {
         let text = format!("the brain's answer exceeds the limit of {ANSWER_BYTES_MAX} bytes");

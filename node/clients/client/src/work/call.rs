@@ -4,7 +4,12 @@
 //!   effector: arguments checked, inputs kept ─▶ freeze the call ─▶ decision ─▶ the effector runs it ─▶ outcome, output
 //! ```
 //!
-//! The client keeps nothing. An interrupted wait withdraws nothing, and the intent's digest is enough to continue it.
+//! The client first *stages* the call: it sends the arguments and input files to the effector, which checks them,
+//! stores the files, and returns the record to propose. In this file a *run* is one execution of a call, not a worker's
+//! run.
+//!
+//! The client stores nothing. If a wait is interrupted, the call is not withdrawn, and the intent's digest is enough to
+//! continue waiting.
 
 mod effector;
 pub mod preview;
@@ -40,11 +45,11 @@ use effector::Effector;
 
 pub use redlatch_gate::rules::binding::call_of;
 
-/// The pause between two looks at a call grows from the first to the second.
+/// The shortest and the longest pause between two polls of a call's state. The pause grows during the wait.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 /// How long the search for an earlier call may take.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// The states of an intent in which a call goes on.
+/// The states of an intent in which a call has not ended yet.
 const OPEN_STATES: [&str; 5] = ["undecided", "authorized", "prepared", "committed", "claimed"];
 
 /// A request for one action of an effector.
@@ -52,7 +57,7 @@ const OPEN_STATES: [&str; 5] = ["undecided", "authorized", "prepared", "committe
 pub struct Call {
     /// The action's name.
     pub action: String,
-    /// The effector's realm. Default: the only one that has the action.
+    /// The effector's realm. Default: the only realm that has the action.
     pub realm: Option<Name>,
     /// Names and values. The journal keeps them for ever, so they must contain no secret.
     pub arguments: Vec<(String, String)>,
@@ -60,22 +65,23 @@ pub struct Call {
     pub inputs: Vec<(String, PathBuf)>,
     /// Event id of an earlier attempt: get its intent instead of proposing again.
     pub event_id: Option<EventId>,
-    /// Whether the caller has generated `event_id` only for this attempt. Such a request continues the same call if that is
-    /// still open, like one without an event id. Otherwise it is refused then, because the id would name no call.
+    /// Whether the caller has generated `event_id` only for this attempt. It matters if the same call is still open. If
+    /// this is set, or if there is no event id, the request continues the open call. Otherwise the request is refused,
+    /// because the caller's chosen id would then identify no call.
     pub is_event_id_generated: bool,
 }
 
 /// Which run of a call the caller asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Run {
-    /// The first one. The journal refuses a repeat, if the action's definition says so.
+    /// The first run. The journal refuses a repeat, if the action's definition says so.
     First,
-    /// Another one, although the same call may be done. Persons decide.
+    /// A further run, although the same call may already be done. Persons decide.
     Again,
 }
 
 impl Called {
-    /// Whether the call goes on.
+    /// Whether the call has not ended yet.
     pub fn is_open(&self) -> bool {
         OPEN_STATES.contains(&self.state.as_str())
     }
@@ -105,8 +111,8 @@ impl Client {
     /// Like [`Client::propose_call`], for the first run or another one.
     ///
     /// # Errors
-    /// [`Unsuccessful`] if the effector or the journal refuses the call. After [`Refusal::RepeatedCall`], its answer is
-    /// about the earlier call, and has the output if this subject may read it.
+    /// [`Unsuccessful`] if the effector or the journal refuses the call. If the refusal is [`Refusal::RepeatedCall`],
+    /// the error's answer describes the earlier call, with its output if this subject may read that.
     pub async fn propose_run(&self, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
         let client = &self.for_call().await?;
         let proposed = propose(client, call, run).await;
@@ -116,6 +122,7 @@ impl Client {
     /// The proposer's last earlier call with the same resource, action, arguments and inputs. This is only advice: it
     /// searches the recent leaves of one node, and is `None` if that fails.
     pub async fn repeated_call(&self, intent: IntentDigest) -> Option<IntentDigest> {
+        // For the freeze of a call: the intent's digest, and the parts that must be equal in a repeat.
         let content = |event: &Event| {
             let Event::Frozen(digest, _, frozen, _) = event else { return None };
             let CallPayload { swap, call } = frozen.payload.call()?.clone();
@@ -128,8 +135,10 @@ impl Client {
         let search = async {
             let client = self.for_call().await.ok()?.with_reporter(Default::default());
             let (position, leaf) = client.leaf(&IndexKey::Frozen(intent)).await.ok()?;
-            let (_, own) = content(&Event::from_canonical(&leaf).ok()?)?;
-            client.search_back(position, |it| content(it).and_then(|(id, other)| (other == own).then_some(id))).await
+            let (_, this_call) = content(&Event::from_canonical(&leaf).ok()?)?;
+            client
+                .search_back(position, |it| content(it).and_then(|(id, other)| (other == this_call).then_some(id)))
+                .await
         };
         world::timeout(SEARCH_TIMEOUT, search).await.ok()?
     }
@@ -148,25 +157,26 @@ impl Client {
             self.reporter()
                 .notice(format!("this is a second call: the same call has ended before, as intent {earlier}"));
         }
-        let marked = |called| Called { repeats: repeats.clone(), ..called };
-        self.await_call(intent, wait).await.map(marked).map_err(|mut it| {
-            it.answer = it.answer.map(|called| Box::new(marked(*called)));
-            // A repeat without this id may be a second call.
+        let with_repeats = |called| Called { repeats: repeats.clone(), ..called };
+        self.await_call(intent, wait).await.map(with_repeats).map_err(|mut it| {
+            it.answer = it.answer.map(|called| Box::new(with_repeats(*called)));
+            // Give the caller the event id. Repeating the command without it could run the call a second time.
             it.failure.event_id = Some(event_id);
             it.failure.is_repeat = call.event_id == Some(event_id);
             it
         })
     }
 
-    /// Waits for the end of a call, and fetches its output. After `wait`, the answer says how far the call is.
+    /// Waits for the end of a call, and fetches its output. If the call has not ended after `wait`, the error's answer
+    /// has its current state.
     ///
     /// # Errors
     /// [`Unsuccessful`] unless the call is done.
     pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
         let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
         let mut pause = POLL_INTERVALS[0];
-        let mut shown = String::new();
-        let again = format!("redlatch effect wait {intent}");
+        let mut shown_state = String::new();
+        let wait_command = format!("redlatch effect wait {intent}");
         loop {
             let report = match current_report(self, intent).await {
                 Err(failure) if failure.code == ExitCode::Unavailable && Monotonic::now() < until => {
@@ -174,7 +184,7 @@ impl Client {
                     continue;
                 }
                 Err(failure) if failure.code == ExitCode::Unavailable => {
-                    return Err(failure.hint(again).into());
+                    return Err(failure.hint(wait_command).into());
                 }
                 report => report?,
             };
@@ -185,10 +195,10 @@ impl Client {
             if Monotonic::now() >= until {
                 let failure =
                     Failure::new(ExitCode::Unavailable, format!("the call has not ended yet: {}", called.detail));
-                return Unsuccessful::unless(Some(failure.hint(format!("it goes on: {again}"))), called);
+                return Unsuccessful::unless(Some(failure.hint(format!("it goes on: {wait_command}"))), called);
             }
-            if shown != called.state {
-                shown.clone_from(&called.state);
+            if shown_state != called.state {
+                shown_state.clone_from(&called.state);
                 let approve = FollowUp::Approve { intent, others: 0, kind: self.genesis.kind };
                 self.reporter().notice(if called.waits_for_persons() {
                     format!("waiting for persons: {approve}")
@@ -202,6 +212,7 @@ impl Client {
     }
 }
 
+/// The realms in the subject's scopes that have an effector.
 fn realms(signer: &Signer, rules: &InForce) -> Vec<Name> {
     let scopes = signer.subject.scopes.iter();
     scopes.filter(|it| rules.effector_address(it).is_some()).cloned().collect()
@@ -232,7 +243,8 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
     all
 }
 
-/// The realm that the caller means. An effector that does not answer may have the action too.
+/// The realm for a call: the one that the caller has named, or else the only realm that can have the action. A realm
+/// whose effector does not answer is not ruled out, because it may have the action too.
 async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &Call) -> Result<Name, Failure> {
     let mut realms = realms(signer, rules);
     if let Some(named) = &call.realm {
@@ -254,18 +266,21 @@ async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &
     }
 }
 
+/// Reads the input files, and builds the request that stages the call.
 fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
     let mut inputs = Vec::new();
-    let mut left = CALL_INPUT_BYTES_MAX;
+    let mut bytes_left = CALL_INPUT_BYTES_MAX;
     for (name, path) in &call.inputs {
-        let content = file::read_at_most(path, left).map_err(|it| Failure { code: ExitCode::Usage, ..it.into() })?;
-        left = left.saturating_sub(content.len() as u64);
+        let content =
+            file::read_at_most(path, bytes_left).map_err(|it| Failure { code: ExitCode::Usage, ..it.into() })?;
+        bytes_left = bytes_left.saturating_sub(content.len() as u64);
         inputs.push(v1::NamedFile { name: name.clone(), content });
     }
     let arguments = call.arguments.iter().cloned().map(|(name, text)| v1::NamedText { name, text });
     Ok(v1::StageRequest { action: call.action.clone(), arguments: arguments.collect(), inputs })
 }
 
+/// What the caller asks for, in a fixed order. Its digest shows whether a reused event id belongs to the same request.
 fn content(call: &Call, run: Run, staged: &v1::StageRequest) -> Content {
     let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
     let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
@@ -282,9 +297,10 @@ fn content(call: &Call, run: Run, staged: &v1::StageRequest) -> Content {
 async fn propose(client: &Client, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
     let (signer, rules) = client.signer().await?;
     let staged = read_inputs(call)?;
-    let (request, first) = client.request(&signer, call.event_id, content(call, run, &staged).digest()?).await?;
-    let reply = match first {
-        Some(first) => first.accepted(),
+    let (request, earlier_outcome) =
+        client.request(&signer, call.event_id, content(call, run, &staged).digest()?).await?;
+    let reply = match earlier_outcome {
+        Some(earlier_outcome) => earlier_outcome.accepted(),
         None => {
             let realm = realm_of(client, (&signer, &rules), call).await?;
             let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
@@ -309,7 +325,8 @@ async fn propose(client: &Client, call: &Call, run: Run) -> Result<(IntentDigest
     }
 }
 
-/// Lets a request wait for the caller's own open call, unless the caller has chosen an event id for a new one.
+/// Returns the caller's own open call, so that the request waits for it instead of proposing again. Refuses the request
+/// if the caller has chosen an event id, which asks for a new call.
 fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Result<(IntentDigest, EventId), Failure> {
     let (intent, _) = open;
     if call.event_id.is_some() && !call.is_event_id_generated {
@@ -321,6 +338,7 @@ fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Res
     Ok(open)
 }
 
+/// Sends the arguments and inputs to the effector. Returns the resource that the call changes, and the call's record.
 async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<(ExternalResource, CallV1), Failure> {
     let staged = effector.ask(|mut it| {
         let request = request.clone();
@@ -340,22 +358,24 @@ async fn on_current_head(client: &Client, resource: ExternalResource, call: Call
     Ok(CallPayload::new(resource, Bytes(head.unwrap_or_default()), call))
 }
 
-/// What has happened to a call, by a node that is not behind.
+/// Fetches the report on a call's intent from a node that has caught up.
 pub(crate) async fn current_report(client: &Client, intent: IntentDigest) -> Result<IntentReport, Failure> {
-    let look = async || {
+    let fetch_report = async || {
         let client = client.for_call().await?;
-        // The node that answers has caught up, and gets the next questions.
+        // A node that answers this has caught up. The following questions go to the same node.
         client.signed_status().await?;
         client.intent(intent).await
     };
-    // A report has parts of several moments. The call's own outcome can then look like a moved head.
-    match look().await? {
-        report if report.state == "refused" => look().await,
+    // Fetch a refusal twice. A report is assembled from several answers. If the call ends between them, its own outcome
+    // looks as if another action had moved the resource's head.
+    match fetch_report().await? {
+        report if report.state == "refused" => fetch_report().await,
         report => Ok(report),
     }
 }
 
-/// How far a call is. An outcome counts only with its proof.
+/// Extracts the state of a call from the report on its intent. If a node shows an outcome without a proof, the call is
+/// treated as still claimed.
 pub(crate) fn called(report: &IntentReport) -> Called {
     let mut called = Called {
         intent: report.intent.clone(),
@@ -375,7 +395,7 @@ pub(crate) fn called(report: &IntentReport) -> Called {
         Some((true, EventView::EffectReported { outcome, detail, exit_code, output_digest, .. })) => {
             called.exit_code = *exit_code;
             called.output_digest = output_digest.clone();
-            // After a stop with a rollback, the state is about that.
+            // After a stop with a rollback, the state describes the rollback. The outcome's detail would not fit it.
             if *outcome == called.state {
                 called.detail.clone_from(detail);
             }
@@ -389,7 +409,7 @@ pub(crate) fn called(report: &IntentReport) -> Called {
     called
 }
 
-/// Adds the output to a call that has ended.
+/// Adds the output to a call that has ended. Returns an error unless the call is done.
 async fn finish(
     client: &Client,
     intent: IntentDigest,
@@ -408,7 +428,7 @@ async fn finish(
             async { Effector::of(client, &client.in_force().await?, realm).await?.output(intent, digest).await };
         match output.await {
             Ok(output) => called.output = Some(output),
-            // The outcome stays what it is. A failure here could lead to a second call.
+            // Missing output does not change the outcome. An error here could make the caller run the call again.
             Err(failure) => called.detail += &format!("; no output: {}", failure.text),
         }
     }
@@ -423,7 +443,8 @@ async fn finish(
         },
     };
     if called.state == "refused" {
-        // Otherwise a repeat of the call would find this intent until it expires. Only its proposer succeeds.
+        // Withdraw the intent, or a repeat of the call would find it until it expires. A failure is ignored, because
+        // only the proposer may withdraw it.
         let _ = client.with_reporter(Default::default()).withdraw(intent, &called.detail, None).await;
     }
     Unsuccessful::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)

@@ -13,8 +13,10 @@
 //! A landing takes these steps:
 //!
 //! 1. `target` resolves repository, branch and commit, once. For each attempt, it makes a candidate and a `plan`.
-//!    `route::carrier` looks for a gate's service first, because that service rebases or merges the commit itself.
-//! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps its route.
+//!    Before that, `route::carrier` checks whether the gate runs a service for the landing queue. Such a service
+//!    rebases or merges the commit itself, so the candidate depends on the answer.
+//! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
+//!    queued or direct, that it had before.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
 //!    (see [`crate::queue::Carrier`]). Without that service, `direct` makes those steps in this process.
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
@@ -58,7 +60,7 @@ use target::{Candidate, Target};
 
 /// How long to wait for COMMIT, and then for the gate, if there is no `--wait` and persons do not decide.
 const WAIT: Duration = Duration::from_secs(120);
-/// First pause before a step is retried that an outage has prevented.
+/// The first pause before retrying a step that has failed because of an outage.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long persons have to decide, without `--wait`.
 const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
@@ -68,11 +70,13 @@ const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 /// What to land, and where.
 #[derive(Clone, Debug)]
 pub struct Land {
-    /// Path or URL of the gated repository. If empty, the configuration or the remote of `source` says it.
+    /// Path or URL of the gated repository. If empty, it is taken from the configuration or from the remote of
+    /// `source`.
     pub repo: String,
-    /// The repository's name in grants. Not needed if `repo` tells it, or if the subject may use only one.
+    /// The repository's name in grants. Not needed if it follows from `repo`, or if the subject may use only one
+    /// repository.
     pub repository: Option<Name>,
-    /// The branch: main, or refs/heads/main. If empty, the one that the current branch follows, or else the default branch.
+    /// The branch: main, or refs/heads/main. If empty, the upstream of the current branch, or else the default branch.
     pub reference: String,
     /// The commit to land: an id, a branch, or any other name that git resolves in `source`.
     pub commit: String,
@@ -93,19 +97,21 @@ pub struct Land {
     pub wait: Option<Duration>,
     /// Event id of an earlier attempt: continue with the intent that it froze.
     pub event_id: Option<EventId>,
-    /// Let persons decide if no grant reaches the landing.
+    /// Let persons decide if no grant covers the landing.
     pub ask: bool,
     /// If the branch has moved on, rebase the commit on it, and land the result.
     pub rebase: bool,
-    /// Create the branch even if its name looks like a slip of the default branch.
+    /// Create the branch even if its name looks like a typo for the default branch.
     pub new_branch: bool,
-    /// Named checks without which persons are to decide.
+    /// Named checks to skip. Persons then decide the landing.
     pub waive: Vec<Name>,
     /// Land this pull request of the forge in place of `commit`: its head, or a merge commit on the branch.
     pub pull_request: Option<u64>,
-    /// A method that needs the landing queue. Default: a rebase with `rebase`, a merge for a pull request, or else exact.
+    /// How the landing queue builds the commit. Setting this requires the queue. Default: a rebase with `rebase`, a
+    /// merge for a pull request, or else exact.
     pub method: Option<LandingMethod>,
-    /// Without `wait`, a request in the landing queue lives for seven days, and the call waits that long.
+    /// If this is set and `wait` is not, a request in the landing queue lives for seven days, and the call waits that
+    /// long.
     pub is_durable: bool,
 }
 
@@ -135,7 +141,8 @@ impl Land {
         }
     }
 
-    /// The method of the request in the queue. Evidence is about one commit.
+    /// The method of the request in the queue. A pull request with evidence lands exactly as it is, because the
+    /// evidence would not apply to a new merge commit.
     fn queued_method(&self) -> LandingMethod {
         self.method.unwrap_or(match self.pull_request {
             _ if self.rebase => LandingMethod::Rebase,
@@ -157,7 +164,7 @@ impl Client {
     /// gate then reports that the branch is not at the commit.
     ///
     /// # Examples
-    /// Rebase if another landing came first, and ask persons if no grant reaches the landing:
+    /// Rebase if another landing came first, and ask persons if no grant covers the landing:
     ///
     /// ```no_run
     /// use redlatch_client::land::Land;
@@ -278,7 +285,7 @@ impl Attempt {
         ending.map_err(|failure| FailedAttempt { failure, is_repeat, creates_ref, has_found_intent })
     }
 
-    /// Returns when the next attempt may begin. Returns the failure if no attempt follows.
+    /// Waits until the next attempt may begin. Returns the failure if no further attempt follows.
     async fn retry_or_fail(&self, retry: Retry, failure: Failure) -> Result<(), Failure> {
         let client = &self.caller.client;
         let failure = client.with_event_id(failure);
@@ -301,7 +308,8 @@ impl Attempt {
     }
 }
 
-/// Refuses a new branch whose name looks like a slip. Persons have confirmed the branches of a mission.
+/// Refuses to create a branch whose name looks like a typo for the default branch. Skips the test if `new_branch` is
+/// set. Also skips it in a mission, because persons have confirmed the mission's branches.
 fn check_new_name(plan: &Plan<'_>) -> Result<(), Failure> {
     let is_confirmed = plan.arguments.new_branch || plan.arguments.mission.is_some();
     if plan.is_new() && plan.creates_ref() && !is_confirmed {

@@ -24,15 +24,15 @@ const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The processes that this process starts for one check.
 pub(super) struct Children {
-    /// Children from before the check, such as the reader of `--log >(gzip)`. They keep running.
+    /// Children that already ran before the check, such as the reader of `--log >(gzip)`. They keep running.
     inherited: Vec<Pid>,
     is_cancelled: AtomicBool,
     is_finished: AtomicBool,
 }
 
 impl Children {
-    /// From now on, SIGINT, SIGTERM, SIGQUIT and SIGHUP kill the children in place of this process. The caller's wait for
-    /// git or for the command then ends, and the caller cleans up.
+    /// Installs handlers for SIGINT, SIGTERM, SIGQUIT and SIGHUP. Such a signal then kills the children instead of this
+    /// process. That ends the caller's wait for git or for the command, so the caller can clean up.
     ///
     /// # Errors
     /// [`Failure`] if the system refuses a signal handler.
@@ -57,10 +57,12 @@ impl Children {
         Ok(children)
     }
 
+    /// Handles a signal: keeps killing the children until the caller has called `finish`.
     async fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::SeqCst);
         if self.is_finished.load(Ordering::SeqCst) {
-            // A handler cannot be removed. Nothing is left to clean up, so end at once, as without a handler.
+            // The check is over, but a signal handler cannot be removed. Nothing is left to clean up, so end this
+            // process at once, as the signal would without a handler.
             let _ = process::kill_process(process::getpid(), Signal::KILL);
         }
         while !self.is_finished.load(Ordering::SeqCst) {
@@ -69,7 +71,8 @@ impl Children {
         }
     }
 
-    /// Adopts orphans from now on. Call it after git has run: its helpers, such as a shared ssh connection, may stay.
+    /// Adopts orphans from now on. Call it only after git has run, so that git's helpers, such as a shared ssh
+    /// connection, are not adopted and can keep running.
     ///
     /// # Errors
     /// [`Failure`] if the check is cancelled, or if the system refuses.
@@ -78,11 +81,11 @@ impl Children {
         platform::adopt_orphans().map_err(|error| failed("adopt the command's processes", &error))
     }
 
-    /// Removes the adopted processes that have ended, as init would. The caller itself waits for `shell`.
+    /// Reaps the adopted processes that have ended, as init would. Skips `shell`, because the caller waits for it.
     pub(super) fn reap_orphans(&self, shell: Option<Pid>) {
         for it in descendants(&self.inherited) {
             if it.is_zombie && Some(it.id) != shell {
-                // Fails if the process has another parent, which then removes it.
+                // Fails if the process has another parent, which then reaps it.
                 let _ = process::waitpid(Some(it.id), WaitOptions::NOHANG);
             }
         }
@@ -130,11 +133,11 @@ impl Children {
 
 /// The descendants of this process, without `spared` and their descendants.
 fn descendants(spared: &[Pid]) -> Vec<Process> {
-    let own = process::getpid();
+    let this_process = process::getpid();
     let all = platform::processes().into_iter();
     let mut others: Vec<Process> = all.filter(|it| !spared.contains(&it.id)).collect();
     let mut found = Vec::new();
-    let mut parents = vec![own];
+    let mut parents = vec![this_process];
     while let Some(parent) = parents.pop() {
         for child in others.extract_if(.., |it| it.parent == parent) {
             parents.push(child.id);

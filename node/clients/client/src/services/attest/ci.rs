@@ -1,7 +1,10 @@
 //! Lets the forge's CI test a commit in place of the sandbox.
 //!
+//! A runner does this for a check whose terms name a result of the CI. To start the CI, the runner pushes the commit to
+//! a temporary, unprotected branch with a random name.
+//!
 //! ```text
-//!   push a free branch ─▶ read the newest result until it is final ─▶ remove the branch
+//!   push the branch ─▶ read the newest result until it is final ─▶ remove the branch
 //! ```
 
 use std::process::ExitStatus;
@@ -19,21 +22,23 @@ use crate::escape;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 
-/// How the branches begin that start the CI. No CI starts for a ref below `refs/redlatch/`.
+/// The prefix of the temporary branches. They must be branches, because no CI starts for a ref below `refs/redlatch/`.
 pub(crate) const BRANCHES: &str = "refs/heads/redlatch-ci/";
 /// The pause between two reads grows with the wait, within these bounds.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(20);
 /// How long the push of a commit may take.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// How long the CI may show nothing at all, for example after `[skip ci]`. The wait takes a slot of the runner.
+/// How long to wait if the CI reports no run at all, for example after `[skip ci]`. The wait is limited because it
+/// occupies a slot of the runner.
 const START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// How long the removal of a branch may take.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Reads the results of the CI of one repository.
 pub trait CiReader: std::fmt::Debug + Send + Sync {
-    /// The newest result that `source` has for exactly this commit. A workflow must have run for a push to `branch`.
+    /// The newest result that `source` has for exactly this commit. `None` if there is no result yet. A run of a
+    /// workflow is accepted only if a push to `branch` has started it.
     fn newest<'a>(
         &'a self,
         source: &'a ForgeCiV1,
@@ -47,20 +52,20 @@ pub trait CiReader: std::fmt::Debug + Send + Sync {
 pub struct CiResult {
     /// Its id on the forge.
     pub id: u64,
-    /// The forge's word for its end. `None` while it runs.
+    /// The outcome as the forge names it, such as `success`. `None` while the CI still runs.
     pub conclusion: Option<String>,
     /// The page of the run.
     pub url: String,
 }
 
 impl CiResult {
-    /// A skipped or neutral run has tested nothing, although GitHub's own rules accept it.
+    /// Only `success` passes. A skipped or neutral run has tested nothing, although GitHub's own rules accept it.
     fn has_passed(&self) -> bool {
         self.conclusion.as_deref() == Some("success")
     }
 }
 
-/// A branch on the forge. Dropping it removes the branch, so a stop removes it too.
+/// A branch on the forge. Dropping it removes the branch, so the branch is also removed when the job is cancelled.
 struct Branch<'a> {
     git: Git,
     remote: &'a str,
@@ -78,12 +83,14 @@ impl Branch<'_> {
 impl Drop for Branch<'_> {
     fn drop(&mut self) {
         self.git = self.git.clone().within(REMOVAL_TIMEOUT);
-        // A branch that stays changes no later result, because each run has its own name.
+        // Pushing no commit deletes the branch. A failure is ignored: each run has a branch name of its own, so a
+        // leftover branch changes no later result.
         let _ = self.push("");
     }
 }
 
-/// Starts the CI for a commit, and waits for its result until the time limit.
+/// Starts the CI for a commit, and waits for its result until the time limit. If the CI has already passed this commit,
+/// returns that result without a push.
 ///
 /// # Errors
 /// [`Failure`] if the forge refuses the push or the token, or does not answer. That says nothing about the commit.
@@ -95,7 +102,8 @@ pub(super) async fn run(
 ) -> Result<Run, Failure> {
     let started_at = world::now_unix_ms();
     let commit = commit.to_string();
-    // An agent that knew the name could prepare the caches of that branch.
+    // The name is random, because an agent that knew it in advance could plant its own data in the CI's caches for that
+    // branch.
     let reference = format!("{BRANCHES}{}", hex::encode(&random().0[..12]));
     let read = || reader.newest(source, &commit, reference.trim_start_matches("refs/heads/"));
     let mut result = read().await?;
@@ -126,8 +134,8 @@ pub(super) async fn run(
     })
 }
 
-/// Reads until a result other than `earlier` is final, so that a failure before the push does not end a new try. At the
-/// time limit it returns the last answer.
+/// Polls the CI until it reports a finished result other than `earlier`, the result from before the push. So an old
+/// failure does not end the new attempt. At the time limit, returns the answer of the last poll.
 async fn wait<F: Future<Output = Result<Option<CiResult>, Failure>>>(
     read: impl Fn() -> F,
     mut earlier: Option<CiResult>,

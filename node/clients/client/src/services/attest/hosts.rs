@@ -1,4 +1,5 @@
-//! The hosts that a check or its setup may reach, and the hosts that it has asked the runner's proxy for.
+//! The hosts that a check or its setup may reach, and its *traffic*: the hosts that the runner's proxy has permitted or
+//! refused while it ran. The traffic goes into the log and into the check's result.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,9 +35,13 @@ impl Hosts {
         traffic
     }
 
-    /// The lines for the end of the log. After a failure they name the `option` that lists a host for this `part`.
+    /// The lines for the end of the log, which say which hosts were contacted and which were refused.
+    ///
+    /// `part` is "setup" or "check", and `option` is the command-line option that permits a host for that part. If the
+    /// run has failed, the lines also say how to permit the refused hosts.
     pub(super) fn log_lines(&self, part: &str, option: &str, has_failed: bool) -> String {
         let TrafficV1 { contacted, refused, is_cut } = self.traffic();
+        // The proxy refuses even a listed host if its address is private and the runner does not allow that address.
         let (listed, unlisted): (BTreeSet<_>, BTreeSet<_>) =
             refused.into_iter().partition(|it| self.listed.contains(it));
         let line = |what: &str, hosts: &BTreeSet<Name>, remedy: &str| {

@@ -1,4 +1,9 @@
 //! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
+//!
+//! The runner's crate implements `Sandbox`. For each job, the runner fetches the commit into a `Workspace`, runs the
+//! command there, and pushes the log. A *task* is one command together with its checkout. A check's *terms* say what
+//! the command needs besides the commit, such as a setup or hosts. The *protected head* is the commit at the tip of the
+//! protected branch. That commit has landed, so it is trusted to fill caches, and a candidate is not.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -46,7 +51,7 @@ pub trait Sandbox: Send + Sync {
     /// Most bytes that the files of a commit may have.
     fn disk_bytes_max(&self) -> u64;
 
-    /// Whether commands are isolated from the host. Only then does a provenance claim a sandbox.
+    /// Whether commands are isolated from the host. Only then may a build's provenance state that a sandbox was used.
     fn is_isolated(&self) -> bool {
         false
     }
@@ -54,7 +59,8 @@ pub trait Sandbox: Send + Sync {
     /// Runs a command to its end. Dropping the future ends all its processes.
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
 
-    /// Runs a command that may reach some hosts, and records its traffic. By default it gets no additional network.
+    /// Runs a command that may reach some hosts, and records its traffic. The default implementation ignores the hosts,
+    /// and gives the command no additional network.
     fn run_with_hosts<'a>(&'a self, task: Task<'a>, _hosts: &'a Hosts) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
         self.run(task)
     }
@@ -64,12 +70,12 @@ pub trait Sandbox: Send + Sync {
         None
     }
 
-    /// The part that observes checks. Without it, a check fails if it protects more than its paths.
+    /// The part that observes checks. Without it, a check fails unless its test protection is `Paths`.
     fn observer(&self) -> Option<&dyn Observer> {
         None
     }
 
-    /// The same sandbox, but its commands get an overlay of the checkout in place of a copy. It also shows them the folder
+    /// The same sandbox, but its commands get an overlay of the checkout in place of a copy. They also see the folder
     /// [`LINKED_HISTORY`](super::LINKED_HISTORY). `None` if this host cannot mount an overlay.
     fn with_overlay(&self) -> Option<&dyn Sandbox> {
         None
@@ -88,7 +94,7 @@ pub struct Task<'a> {
     pub command: &'a str,
     /// How long it may run.
     pub time_limit: Duration,
-    /// What it may keep.
+    /// How the command uses a cache.
     pub cache: Cache,
     /// The release that it checks.
     pub artifacts: Option<&'a Artifacts>,
@@ -101,7 +107,7 @@ pub struct Task<'a> {
 pub struct BuildOutput {
     /// An empty file, which the sandbox shows as `$REDLATCH_OUTPUT`.
     pub file: PathBuf,
-    /// Lines of the shell that fill it. They run in the checkout, after the command has passed.
+    /// Shell commands that write into `file`. They run in the checkout, after the command has passed.
     pub script: String,
     /// More variables for the command.
     pub variables: Vec<(String, String)>,
@@ -119,13 +125,13 @@ pub struct Artifacts {
 /// How a command uses the cache with this key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cache {
-    /// It begins with nothing.
+    /// The command starts without cached files.
     None,
-    /// It gets a copy, which is thrown away.
+    /// The command gets a copy of the cache. The copy is thrown away afterwards.
     Copy(Digest),
-    /// It gets a copy, which becomes the cache if the command passes. Only for a commit that has landed.
+    /// The command gets a copy, which becomes the cache if the command passes. Only for a commit that has landed.
     Fill(Digest),
-    /// The same, but the old cache is dropped first.
+    /// Like `Fill`, but the old cache is dropped first.
     Replace(Digest),
 }
 
@@ -134,7 +140,7 @@ pub enum Cache {
 pub struct TaskEnd {
     /// Its exit status, or the limit at which it was stopped.
     pub status: Result<ExitStatus, String>,
-    /// Its output, cut to the size that a gate accepts.
+    /// Its output, cut to the size that a git gate accepts.
     pub log: Vec<u8>,
     /// Digest of its variables.
     pub environment: Digest,
@@ -161,7 +167,7 @@ pub(crate) struct Workspace<'a> {
     remote: Remote,
     git: Git,
     commit: (ObjectId, ObjectFormat),
-    /// Why the repository, which answers, does not give the commit.
+    /// Why the commit could not be fetched, although the repository answers. `None` if the fetch has succeeded.
     unfetched: Option<String>,
     /// The release that the command checks.
     pub(crate) artifacts: Option<Artifacts>,
@@ -173,28 +179,32 @@ pub(crate) struct Workspace<'a> {
     pub(crate) test_protection: TestProtection,
     /// Whether commands get an overlay of the checkout.
     pub(crate) has_overlay: bool,
-    /// The files whose reads an overlay must show. The sandbox has to copy each of them.
+    /// Selects the files whose reads the sandbox observes in an overlay. The sandbox has to copy each of them, because
+    /// an overlay records reads only of copied files.
     pub(crate) is_watched: FileFilter,
-    /// Says which tags the checkout gets. Without it no tag counts as protected.
+    /// Says which tags are protected. The checkout gets only those tags, and so no tag if this is `None`.
     pub(crate) protection: Option<ProtectionV1>,
-    /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
+    /// A digest that separates this setup's cache from other caches (its owner), and the protected head that may fill
+    /// the cache. If this is `None`, each run performs the setup itself.
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
     /// Reads the result, if the terms name the forge's CI.
     pub(crate) ci: Option<Arc<dyn CiReader>>,
-    /// Has the traffic of all runs in this clone.
+    /// Collects the network traffic of all runs in this clone.
     pub(crate) all_hosts: Hosts,
-    /// Comes before `folder`, so that it is dropped first.
+    /// Keeps the files of the checkout for the next job. Declared before `folder`, so that it is dropped first.
     files: KeptFiles,
     pub(crate) folder: TempDir,
 }
 
 impl<'a> Workspace<'a> {
-    /// Fetches the commit. A commit that cannot be fetched is a result of its check.
+    /// Fetches the commit. If the repository answers but the commit cannot be fetched, this call still succeeds, and
+    /// the check fails later with that reason.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer. Another runner may reach it.
     pub(crate) fn fetch(sandbox: &'a dyn Sandbox, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
-        Workspace::fetch_for(sandbox, false, attest)
+        let has_overlay = false;
+        Workspace::fetch_for(sandbox, has_overlay, attest)
     }
 
     /// Like [`Workspace::fetch`], with the terms of a named check, and with an overlay if the check allows one.
@@ -223,7 +233,8 @@ impl<'a> Workspace<'a> {
         )
         .err();
         if let Some(failure) = &unfetched {
-            // The repository may answer again by now, so the next call would hide this outage.
+            // Return a known outage at once. The repository may be back by now, and the test below would then miss the
+            // outage.
             if failure.code == ExitCode::Unavailable {
                 return Err(failure.clone());
             }
@@ -268,7 +279,7 @@ impl<'a> Workspace<'a> {
         &self.commit.0
     }
 
-    /// The paths in which the commit differs from another one, or from the empty tree.
+    /// The paths in which the commit differs from `base`. If `base` is not a commit id, compares with the empty tree.
     ///
     /// # Errors
     /// [`Failure`] if the repository lacks the other commit, or if there are too many paths.
@@ -279,7 +290,7 @@ impl<'a> Workspace<'a> {
         let old = base.as_ref().unwrap_or(&empty_tree);
         let arguments = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", old, &id.to_string()];
         let listed = match (self.list(&arguments).await, &base) {
-            // The base is usually an ancestor, which the clone has.
+            // The base is usually an ancestor, which the clone already has. Otherwise fetch the base, and try again.
             (Err(_), Some(base)) if self.git.resolve(base, *format).is_err() => {
                 checkout::fetch(self.git.folder(), &self.attest.repo, base, &Reporter::default())?;
                 self.list(&arguments).await?
@@ -289,11 +300,11 @@ impl<'a> Workspace<'a> {
         Ok(listed.split_terminator('\0').map(str::to_owned).collect())
     }
 
-    /// Whether the commit has landed on a branch. If the journal has a head for it, the commit must also have landed there:
-    /// the branch may have moved without its gate.
+    /// Whether the commit has landed on a branch. If the journal has recorded a head for the branch, that head must
+    /// contain the commit too, because the branch may have moved without the git gate's permission.
     ///
     /// # Errors
-    /// [`Failure`] if the repository does not give the branch.
+    /// [`Failure`] if the branch cannot be fetched.
     pub(crate) fn is_on(&self, reference: &str, journal_head: Option<&Bytes>) -> Result<bool, Failure> {
         let (id, format) = &self.commit;
         let repo = &self.attest.repo;
@@ -313,12 +324,14 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    /// Whether what a check has left on one commit may serve at a later head of its branch.
+    /// Whether a cache that was filled on the commit `cached` may be used when the branch is at `head`. That requires
+    /// that `head` contains the commit, and that its landing was not undone.
     pub(crate) fn may_reuse(&self, cached: Option<&Bytes>, head: &Bytes) -> bool {
         cached.is_some_and(|it| self.git.has_landed(it, head).unwrap_or(false))
     }
 
-    /// The blocks in the commit, which differs from its base in these paths.
+    /// Resolves the definition of each block against the files of the commit. `changed` lists the paths in which the
+    /// commit differs from its base.
     ///
     /// # Errors
     /// [`Failure`] if git does not list the files.
@@ -330,6 +343,8 @@ impl<'a> Workspace<'a> {
         Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }
 
+    /// Runs a git command that lists files, and returns its output. Fails if the commit could not be fetched, or if the
+    /// list is too long.
     pub(crate) async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
         Ok(String::from_utf8_lossy(&self.list_bytes(arguments).await?).into_owned())
     }
@@ -345,8 +360,11 @@ impl<'a> Workspace<'a> {
         Ok(listed)
     }
 
-    /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large. The gate of a
-    /// release gets the same files as its build. Returns a note if tags are left out.
+    /// Checks out a commit in place of the previous one. Fails if the commit does not contain `landed`, which its
+    /// mission has landed, or if it is too large. Returns a note for the user if tags are left out.
+    ///
+    /// For a release, git's attributes are applied and LFS files are downloaded. That holds for its build and for its
+    /// release gates, so that both see the same files.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
         let entries = Entries::parse(&self.list_bytes(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?)?;
         if let Some(reason) = lacks(&self.git, id, landed) {
@@ -362,7 +380,8 @@ impl<'a> Workspace<'a> {
         let (_, format) = self.commit;
         let git = &self.git;
         let source = &self.attest.repo;
-        // Kept files only save time, so their failure says nothing about the commit.
+        // Files that were kept from an earlier job only save time. If reusing them fails, that says nothing about the
+        // commit, so make a full checkout.
         let has_files = self.files.take().unwrap_or(false);
         let write_files = || {
             if has_files && self.files.update(git, id, &entries).is_ok() {
@@ -393,8 +412,10 @@ impl<'a> Workspace<'a> {
         Ok(Setup::of(&self.terms, owner, &listing))
     }
 
-    /// The setup of a commit, if the check has one. If the protected head has the same dependency files, that head fills
-    /// an empty or outdated cache first.
+    /// Returns the part of the sandbox that runs setups, and the setup for a commit. `None` if the check has no setup.
+    ///
+    /// If the setup's cache is empty or outdated, and the protected head has the same dependency files as the commit,
+    /// this first runs the setup on that head to fill the cache.
     async fn prepare_setup(&self, id: &ObjectId, hosts: &Hosts) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
         if self.terms.setup_optional.is_none() {
             return Ok(None);
@@ -431,7 +452,8 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log.
+    /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log. If
+    /// `landed` is given, the run fails unless the commit contains that commit.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
@@ -450,7 +472,9 @@ impl<'a> Workspace<'a> {
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
     pub(crate) async fn run_other(&self, id: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
-        self.run_on(id, None, None, cache).await
+        let landed = None;
+        let obstacle = None;
+        self.run_on(id, landed, obstacle, cache).await
     }
 
     /// Like [`Workspace::run`], for any commit of the clone.
@@ -472,11 +496,11 @@ impl<'a> Workspace<'a> {
                 Err(failure) if failure.code != ExitCode::Unavailable => Run::prevented(failure.text),
                 run => run?,
             };
-            let mut found = findings(&run, None);
-            if found.verdict == GateVerdict::Passed {
-                found.findings = vec![Text::lossy("the forge's CI reports success")];
+            let mut run_findings = findings(&run, None);
+            if run_findings.verdict == GateVerdict::Passed {
+                run_findings.findings = vec![Text::lossy("the forge's CI reports success")];
             }
-            let receipt = receipt(attest, command, candidate, found, run.environment);
+            let receipt = receipt(attest, command, candidate, run_findings, run.environment);
             return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
         }
         let hosts = Hosts::new(&self.terms.hosts);
@@ -485,7 +509,7 @@ impl<'a> Workspace<'a> {
             if let Some(obstacle) = obstacle {
                 return Err(obstacle);
             }
-            // Only refuses a command whose pipes cannot be watched. The script is not used here.
+            // This call only refuses a command in whose pipes a failure could stay unnoticed. Its script is discarded.
             super::pipes::self_checking(&attest.command, Path::new(""))?;
             if self.test_protection != TestProtection::Paths && self.sandbox.observer().is_none() {
                 return Err(Failure::usage("this sandbox observes no check"));
@@ -495,29 +519,30 @@ impl<'a> Workspace<'a> {
         };
         let ((setup_end, mut run, seen), note) = match prepared.await {
             Ok((setup, note)) => (self.run_task(id, setup, &hosts, cache).await?, note),
-            // An outage says nothing about the commit.
+            // An outage says nothing about the commit, so it is an error. Any other failure gives a failed receipt.
             Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
         };
-        let mut found = findings(&run, None);
-        seen.add_to(&mut found);
-        // The verdict comes first, because these lines are no output of the command.
+        let mut run_findings = findings(&run, None);
+        seen.add_to(&mut run_findings);
+        // Append the lines about hosts only after the verdict is known, so that they do not count as output of the
+        // command.
         for (hosts, part, option) in [(setup_hosts, "setup", "--setup-host"), (hosts, "check", "--host")] {
-            let lines = hosts.log_lines(part, option, found.verdict == GateVerdict::Failed);
+            let lines = hosts.log_lines(part, option, run_findings.verdict == GateVerdict::Failed);
             if !lines.is_empty() && !run.log.ends_with(b"\n") {
                 run.log.push(b'\n');
             }
             run.log.extend(lines.bytes());
             self.all_hosts.record(&hosts.traffic());
         }
-        found.log_digest = Digest::of(&run.log);
-        found.log_bytes = run.log.len() as u64;
+        run_findings.log_digest = Digest::of(&run.log);
+        run_findings.log_bytes = run.log.len() as u64;
         if let Some(end) = setup_end {
-            end.add_to(&mut found.findings);
+            end.add_to(&mut run_findings.findings);
         }
-        let note = note.filter(|_| found.verdict != GateVerdict::Passed);
-        found.findings.extend(note.as_deref().map(Text::lossy));
-        Ok(Ran { receipt: receipt(attest, command, candidate, found, run.environment), log: run.log, seen })
+        let note = note.filter(|_| run_findings.verdict != GateVerdict::Passed);
+        run_findings.findings.extend(note.as_deref().map(Text::lossy));
+        Ok(Ran { receipt: receipt(attest, command, candidate, run_findings, run.environment), log: run.log, seen })
     }
 
     /// The paths of the watched files of a commit. They need not be UTF-8.
@@ -532,6 +557,8 @@ impl<'a> Workspace<'a> {
         Ok(listing.split(|it| *it == 0).filter_map(watched_path).collect())
     }
 
+    /// Runs the setup, if there is one, and then the command in the sandbox. Returns how the setup has ended, the
+    /// command's run, and what the sandbox has observed.
     async fn run_task(
         &self,
         id: &ObjectId,
@@ -567,7 +594,8 @@ impl<'a> Workspace<'a> {
         Ok((setup_end, run, seen))
     }
 
-    /// Pushes a log to the gate, and with it the receipt that verifiers are to fetch there.
+    /// Pushes a log to the gated repository. Also pushes `receipt`, if given, so that verifiers can fetch it from
+    /// there.
     pub(crate) fn push(&self, log: &[u8], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
         self.push_all(&[log], receipt, seal)
     }

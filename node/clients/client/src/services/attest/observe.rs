@@ -1,4 +1,7 @@
-//! What a sandbox sees of a check besides its end: the reports of its tests, and the files that it reads.
+//! What a sandbox observes of a check besides its exit status: the reports of its tests, and the files that it reads.
+//!
+//! A runner observes a check whose test protection is not `Paths`. The sandbox returns the raw data as `Observed`, and
+//! `Seen` holds the same run with its reports parsed.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +28,7 @@ pub type ObservedRun = (Option<SetupEnd>, TaskEnd, Observed);
 /// A sandbox that can observe a check.
 pub trait Observer: Send + Sync {
     /// Runs a task after its setup, if it has one. With `wants_report`, the usual test tools write their reports.
-    /// With `watched`, the sandbox sees only the reads of these files.
+    /// If `watched` is given, the sandbox observes only the reads of those files.
     fn run_observed<'a>(
         &'a self,
         task: Task<'a>,
@@ -40,7 +43,8 @@ pub trait Observer: Send + Sync {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Observed {
-    /// The output, without the cut that its log has. One byte more than [`Observed::BYTES_MAX`] says that it is longer.
+    /// The command's output, which is not shortened as the log is. A length of one byte more than
+    /// [`Observed::BYTES_MAX`] means that the output was too long to keep.
     pub output: Vec<u8>,
     /// The report files that the command has written.
     pub files: Vec<Vec<u8>>,
@@ -73,26 +77,29 @@ impl Seen {
         Seen { report, reads: observed.reads }
     }
 
-    /// The first failed tests. `None` if the report has none.
+    /// The names of the first failed tests, as text for a finding. `None` if no test has failed, or if the report is
+    /// unreadable.
     pub(crate) fn failed_tests(&self) -> Option<String> {
         let report = self.report.as_ref().ok()?;
         let named = Vec::from_iter(report.tests(Outcome::Failed).take(NAMED_MAX));
-        let more = named.iter().fold(report.count(Outcome::Failed), |rest, (_, count)| rest.saturating_sub(*count));
+        // A test can occur several times in the report. `count` says how often.
+        let unnamed_count =
+            named.iter().fold(report.count(Outcome::Failed), |rest, (_, count)| rest.saturating_sub(*count));
         let names =
             named.iter().map(|(it, _)| String::from_iter(escape::line(&it.to_string()).chars().take(NAME_CHARS_MAX)));
-        let names = Vec::from_iter(names.chain((more > 0).then(|| format!("and {more} more"))));
+        let names = Vec::from_iter(names.chain((unnamed_count > 0).then(|| format!("and {unnamed_count} more"))));
         (!names.is_empty()).then(|| names.join("; "))
     }
 
-    /// Adds the counts to the findings. A reported failure fails the check, whatever its exit code.
-    pub(super) fn add_to(&self, found: &mut GateFindingsV1) {
+    /// Adds the report's counts of tests to the findings. A reported failure fails the check, whatever its exit code.
+    pub(super) fn add_to(&self, run_findings: &mut GateFindingsV1) {
         let report = self.report.as_ref().ok().filter(|it| !it.is_empty());
-        found.findings.extend(report.map(|it| Text::lossy(&it.summary())));
+        run_findings.findings.extend(report.map(|it| Text::lossy(&it.summary())));
         if let Some(names) = self.failed_tests()
-            && found.verdict != GateVerdict::Failed
+            && run_findings.verdict != GateVerdict::Failed
         {
-            found.verdict = GateVerdict::Failed;
-            found.findings.push(Text::lossy(&format!("{REPORTED_FAILURE}{names}")));
+            run_findings.verdict = GateVerdict::Failed;
+            run_findings.findings.push(Text::lossy(&format!("{REPORTED_FAILURE}{names}")));
         }
     }
 }

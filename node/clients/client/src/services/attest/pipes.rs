@@ -4,9 +4,13 @@
 //!   make test | tee log   ─▶   ( make test; record a failure ) | ( tee log; read the rest of the input )
 //! ```
 //!
-//! The line keeps its meaning in the shell, but the run does not pass if a failure is recorded. `pipefail` would give
-//! wrong results: `grep -q` ends at its first match, the writer dies of SIGPIPE, and `!` turns that into a success. Here
-//! the writer runs to its end, so its exit code is known.
+//! This file rewrites a check's command line before it runs. A *writer* is a command whose output goes into a pipe. The
+//! rewritten line keeps its meaning in the shell, but records each failed writer in a file. The run does not pass if a
+//! failure is recorded.
+//!
+//! `pipefail` would give wrong results for `! writer | grep -q text`: `grep` ends at its first match, the writer dies
+//! of SIGPIPE, and `!` turns that failure into a success. Here the rest of the writer's output is read and discarded,
+//! so the writer runs to its end, and its real exit code is known.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -43,12 +47,15 @@ impl Script {
         let mut writers = Vec::new();
         let mut insertions = Vec::new();
         for pipe in pipes(line)? {
-            // `yes` checks nothing, and only SIGPIPE ends it.
+            // For `yes`, neither record the exit code nor read the rest of the output. It checks nothing, and only
+            // SIGPIPE ends it.
             let is_endless = |stage: &Range<usize>| {
                 let command = &line[stage.clone()];
                 command.split(' ').next() == Some("yes") && !command.contains(['$', '`'])
             };
             for (index, stage) in pipe.iter().enumerate() {
+                // What the shell runs when this stage exits: a writer records its failure, and a reader drains its
+                // input.
                 let mut at_end = String::new();
                 if index + 1 < pipe.len() && !is_endless(stage) {
                     at_end += &format!("redlatch_record $? {};", writers.len());
@@ -58,13 +65,15 @@ impl Script {
                     at_end += "redlatch_drain";
                 }
                 if !at_end.is_empty() {
-                    // The command still sees the `$?` from before the pipe, and `set -e` still applies to it.
+                    // Wrap the stage in a subshell with an exit trap. In this form the stage still sees the `$?` from
+                    // before the pipe, and `set -e` still applies to it.
                     let begin = format!(" (redlatch_at_end $? '{at_end}' && :; ( ");
                     insertions.extend([(stage.start, begin), (stage.end, " ))".to_owned())]);
                 }
             }
         }
         let mut text = line.to_owned();
+        // Insert from the end of the line backwards, so that the remaining positions stay valid.
         insertions.sort();
         for (at, insertion) in insertions.iter().rev() {
             text.insert_str(*at, insertion);
@@ -102,7 +111,7 @@ fn functions(record: &Path) -> String {
     )
 }
 
-/// The positions of the commands of each pipe.
+/// Finds the pipes of a line. For each pipe, returns the byte ranges of its commands.
 ///
 /// # Errors
 /// [`Failure`] if the line may have a pipe in which a failure would stay unnoticed.
@@ -126,11 +135,12 @@ fn pipes(line: &str) -> Result<Vec<Vec<Range<usize>>>, Failure> {
 /// Whether a simple command gives a pipe to `eval`, or to a shell without `pipefail`.
 fn passes_a_pipe_on(words: &[&str]) -> bool {
     let is_shell = |word: &str| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
-    let is_option = |word: &str| word.starts_with('-') && word.ends_with('c');
+    // `-c`, also at the end of combined options such as `-ec`.
+    let is_command_option = |word: &str| word.starts_with('-') && word.ends_with('c');
     let from_shell = words.iter().skip_while(|it| !is_shell(it));
     let texts: Vec<&&str> = match words {
         ["eval", texts @ ..] => texts.iter().collect(),
-        _ => from_shell.skip_while(|it| !is_option(it)).collect(),
+        _ => from_shell.skip_while(|it| !is_command_option(it)).collect(),
     };
     let has_pipe = |word: &&&str| {
         let quoted = |quote| word.strip_prefix(quote)?.strip_suffix(quote);
@@ -141,7 +151,7 @@ fn passes_a_pipe_on(words: &[&str]) -> bool {
     texts.iter().any(has_pipe) && !words.iter().any(|it| it.contains("pipefail"))
 }
 
-/// Refuses a command that no run can pass.
+/// Refuses a command that could never pass, because its pipes cannot be watched or because it prints nothing.
 ///
 /// # Errors
 /// [`Failure`] that says how to write the command.
@@ -157,7 +167,8 @@ pub fn check_passable(line: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A script that runs a line, and itself fails if a command inside a pipe has failed. It needs the file `record`.
+/// Returns a script that runs the line, and that also fails if a command inside a pipe has failed. `record` is the path
+/// of a file that does not exist yet. The script records such failures there.
 ///
 /// # Errors
 /// [`Failure`] if the pipes of the line cannot be watched.

@@ -1,5 +1,8 @@
 //! The setup of a check: the command that installs its dependencies, and the rules for caching its result.
 //!
+//! The *dependency files* are the files that the check lists for its setup, such as a lock file. Only the *protected
+//! head*, the commit at the tip of the protected branch, may fill the cache. The runner's sandbox implements `Setups`.
+//!
 //! ```text
 //!   protected head ──setup, with the network──▶ cache, by the digests of the dependency files
 //!   candidate with the same dependency files  ◀── a copy, if it changes nothing that the setup has read
@@ -29,7 +32,8 @@ pub trait Setups: Send + Sync {
     /// The commit that has filled the cache under this key.
     fn cached_commit(&self, key: &Digest) -> Option<Bytes>;
 
-    /// Whether a result from `head` would serve `commit`, although the cached one does not. `git` has both commits.
+    /// Whether the cache should be filled again: the cached result cannot be used for `commit`, but the result of a
+    /// setup on `head` could. The repository of `git` contains both commits.
     fn is_outdated(&self, _git: &Git, _key: &Digest, _head: &ObjectId, _commit: &ObjectId) -> bool {
         false
     }
@@ -53,11 +57,11 @@ pub struct Setup {
     pub command: String,
     /// The files of the commit by whose content the result is cached.
     pub dependency_files: Vec<String>,
-    /// The hosts that it may reach. With a listed host it has no other network.
+    /// The hosts that the setup may reach. If the list is not empty, the setup has no other network access.
     pub hosts: Hosts,
-    /// Names the result in the cache.
+    /// The key of the setup's result in the cache.
     pub key: Digest,
-    /// The commit whose cached result may serve.
+    /// The commit that has filled the cache. `None` if no cached result may be used.
     pub cached_commit: Option<Bytes>,
 }
 
@@ -68,16 +72,18 @@ pub enum SetupEnd {
     Cached,
     /// From a setup of its own.
     Ran,
-    /// From a setup of its own, because the cached one has read, listed or looked for this path, which has changed.
+    /// From a setup of its own, because this path has changed, and the cached setup had read it, listed it or looked
+    /// for it.
     Read(String),
     /// From a setup of its own, because this path is new or removed, and the runner cannot trace what a setup looks for.
     Untraced(String),
-    /// The setup has failed, so the task has not run. The task's end is that of the setup.
+    /// The setup has failed, so the task has not run. The `TaskEnd` then describes the setup.
     Failed,
 }
 
 impl SetupEnd {
-    /// Adds this end to the findings of a run. The first of them says how the run has ended.
+    /// Adds a sentence about the setup to the findings of a run. A failed setup goes to the front, because the first
+    /// finding says how the run has ended.
     pub(super) fn add_to(&self, findings: &mut Vec<Text>) {
         let text = match self {
             SetupEnd::Cached => SETUP_CACHED.to_owned(),
@@ -98,7 +104,8 @@ impl SetupEnd {
 }
 
 impl Setup {
-    /// The setup of a commit with this output of `git ls-tree -r -z`. Caches with different `owner`s share nothing.
+    /// The setup for a commit, or `None` if the terms have no setup. `listing` is the commit's output of
+    /// `git ls-tree -r -z`. `owner` is part of the cache key, so different owners share no cached result.
     pub(super) fn of(terms: &CheckTermsV1, owner: Digest, listing: &str) -> Option<Setup> {
         let command = terms.setup_optional.as_ref()?;
         let is_dependency = path_matcher(&terms.dependency_paths);
@@ -121,8 +128,8 @@ impl Setup {
 }
 
 impl Client {
-    /// The terms for a command of a mission or a release: those of the repository's first check that has a setup and lists
-    /// this runner.
+    /// The terms, such as the setup, with which a command of a mission or a release runs. They are taken from the
+    /// repository's first check that has a setup and lists this runner.
     ///
     /// # Errors
     /// [`Failure`] if no majority answers with the same terms.
@@ -134,8 +141,9 @@ impl Client {
         self.terms_with_setup(repository, |it| it.runners.contains(runner)).await
     }
 
-    /// The terms of the repository's first check that has a setup and `fits`. A majority of the nodes must show them,
-    /// because one node alone must not make a service run a command.
+    /// The terms of the repository's first check that has a setup and is accepted by `fits`, or empty terms if there is
+    /// no such check. A majority of the nodes must report the same terms, because one node alone must not be able to
+    /// make a service run a command.
     pub(crate) async fn terms_with_setup(
         &self,
         repository: &Name,
@@ -143,7 +151,7 @@ impl Client {
     ) -> Result<CheckTermsV1, Failure> {
         let is_usable = |it: &&CheckV1| it.repository == *repository && it.terms.setup_optional.is_some() && fits(it);
         let client = self.for_call().await?;
-        let mut shown = Vec::new();
+        let mut reported_terms = Vec::new();
         let asked = client.nodes.members().map(|it| client.nodes.governance_of(&it.name, client.left()));
         let mut answers = futures::stream::FuturesUnordered::from_iter(asked);
         let majority = answers.len() / 2 + 1;
@@ -153,9 +161,9 @@ impl Client {
             };
             let check = rules.constitution.checks.iter().find(is_usable);
             let terms = check.map(|it| it.terms.clone()).unwrap_or_default();
-            shown.push(terms.clone());
-            if shown.iter().filter(|it| **it == terms).count() >= majority {
-                // Persons have listed these hosts for the check's own command.
+            reported_terms.push(terms.clone());
+            if reported_terms.iter().filter(|it| **it == terms).count() >= majority {
+                // Drop the hosts. Persons have permitted them only for the check's own command.
                 return Ok(CheckTermsV1 { hosts: Vec::new(), ..terms });
             }
         }

@@ -1,4 +1,5 @@
-//! Finds the pipes and the simple commands in one line of POSIX shell. The shell itself still runs the line.
+//! Finds the pipes and the simple commands in one line of POSIX shell. The module `pipes` uses the result to notice
+//! failures inside pipes. Nothing is executed here: the shell itself still runs the line.
 
 use std::ops::Range;
 
@@ -8,7 +9,7 @@ const OPERATORS: [&str; 17] =
 /// Operators and reserved words that can come before a pipeline.
 const SEPARATORS: [&str; 9] = ["&&", "||", "&", ";", "!", "then", "elif", "else", "do"];
 
-/// The parts of a line, also those inside `$(…)` and inside compound commands.
+/// The pipes and simple commands of a line, including those inside `$(…)` and inside compound commands.
 #[derive(Debug, Default)]
 pub(super) struct Outline<'a> {
     /// For each pipe, the positions of its commands in the line.
@@ -21,6 +22,7 @@ pub(super) struct Outline<'a> {
 pub(super) fn outline(line: &str) -> Option<Outline<'_>> {
     let mut parser = Parser { line, token: 0..0, previous_end: 0, outline: Outline::default() };
     parser.advance()?;
+    // The empty token marks the end of the line.
     parser.list(&[""])?;
     Some(parser.outline)
 }
@@ -58,6 +60,7 @@ impl<'a> Parser<'a> {
         let start = self.line.len() - rest.len();
         self.token = match OPERATORS.iter().find(|it| rest.starts_with(**it)) {
             Some(operator) => start..start + operator.len(),
+            // A comment extends to the end of the line.
             None if rest.starts_with('#') => self.line.len()..self.line.len(),
             None => start..self.scan(start, b" &|;()<>", false)?,
         };
@@ -65,7 +68,9 @@ impl<'a> Parser<'a> {
         Some(())
     }
 
-    /// The position of the first byte of `ends` that is outside quotes and expansions, or the end of the line.
+    /// Scans from `at`, and returns the position of the first byte that is in `ends` and outside quotes and expansions.
+    /// If there is no such byte, returns the end of the line. `is_quoted` says that single quotes are ordinary
+    /// characters at `at`, as they are between double quotes.
     fn scan(&mut self, mut at: usize, ends: &[u8], is_quoted: bool) -> Option<usize> {
         let line = self.line;
         loop {
@@ -80,6 +85,7 @@ impl<'a> Parser<'a> {
                 [b'"', ..] => self.scan(at + 1, b"\"", true)?,
                 [b'$', b'{', ..] => self.scan(at + 2, b"}", is_quoted)?,
                 [b'$', b'(', b'(', ..] => self.arithmetic(at + 2)?,
+                // A command substitution is parsed like a line of its own, so that its pipes are found too.
                 [b'$', b'(', ..] => {
                     self.token = at..at + 2;
                     self.advance()?;
@@ -91,7 +97,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The position of the next closing parenthesis that has no opening one after `at`.
+    /// Skips the text of an arithmetic expansion. Returns the position of the first `)` that does not close a `(` at or
+    /// after `at`.
     fn arithmetic(&mut self, at: usize) -> Option<usize> {
         let at = self.scan(at, b"()", true)?;
         if *self.line.as_bytes().get(at)? == b')' {
@@ -172,6 +179,7 @@ impl<'a> Parser<'a> {
     }
 
     fn redirections(&mut self) -> Option<()> {
+        // A redirection is an optional number, an operator, and a word as its target.
         while self.is_redirection() {
             if self.is_word() {
                 self.advance()?;
@@ -201,6 +209,7 @@ impl<'a> Parser<'a> {
             self.outline.commands.push(words);
             return Some(());
         }
+        // `name()` begins the definition of a function. Its body follows.
         self.advance()?;
         if self.token() != ")" {
             return None;

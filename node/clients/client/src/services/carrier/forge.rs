@@ -1,4 +1,8 @@
-//! What a relay needs of the landing queue: it asks for the accounts of its forge, and passes on the forge's objections.
+//! The parts of the landing queue that only a relay needs.
+//!
+//! When an account on the forge orders a landing with a comment or a label, the relay submits the landing request on
+//! behalf of that account. The relay also ends a request to which the forge objects. This file has those calls, and the
+//! git operations that the relay needs for a pull request.
 
 use futures::future::LocalBoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
@@ -23,7 +27,8 @@ const LISTED_BYTES_MAX: u64 = 16 << 20;
 
 /// The pull requests of a repository.
 pub trait PullRequests: Send + Sync {
-    /// Looks at the forge before a step of a request. Returns the act that replaces the step, such as the request's end.
+    /// Looks at the forge before a step of a request. Returns an act to submit instead of the step, such as the end of
+    /// the request. `None` means that the step can proceed.
     fn before<'a>(
         &'a self,
         entry: &'a Entry,
@@ -67,7 +72,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no leader answers.
     pub async fn queue_entries(&self, repository: &str) -> Result<Vec<(Entry, QueueEntry)>, Failure> {
-        let listing = self.for_call().await?.listing(repository, false).await?;
+        let is_carrying = false;
+        let listing = self.for_call().await?.listing(repository, is_carrying).await?;
         Ok(listing.entries.iter().map(|it| (it.0.clone(), listing.describe(it))).collect())
     }
 
@@ -80,8 +86,8 @@ impl Client {
         Ok(matches!(client.act_on_queue(&client.signer().await?.0, act).await?, Ok(_) | Err(Refusal::UnknownIntent)))
     }
 
-    /// Submits the request of a forge account, as the repository's relay. The event id follows from the comment or
-    /// label, so each asks once, even after a restart and with a second relay.
+    /// Submits the request of a forge account, as the repository's relay. The event id is derived from the comment or
+    /// label. So each order creates only one request, even after a restart or with a second relay.
     ///
     /// # Errors
     /// [`Failure`] if git or the nodes fail, or if the journal refuses the request.
@@ -103,6 +109,7 @@ impl Client {
             asker_optional: Some(asker),
             ..LandingRequestV1::new(land, method, signer.subject.subject_id.clone(), 0)
         };
+        // The expiry of 0 above is a placeholder. The real one depends on the journal's time in the stamp.
         let submitted = client.submit_stamped(&signer, &command, ACT_TTL_MS, |stamp| {
             request.expires_at = stamp.state_time + REQUEST_TTL_MS_MAX;
             signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
@@ -115,7 +122,8 @@ impl Client {
 }
 
 impl GatedRepository {
-    /// The change from a branch to a head.
+    /// The change that the commit `head` proposes for a branch. Its old commit is the merge base of `head` and the
+    /// branch.
     ///
     /// # Errors
     /// [`Failure`] if git fails, or if the two have no common history.
@@ -128,7 +136,7 @@ impl GatedRepository {
         Ok(LandPayload { resource: branch, old: Bytes(old), new: head.clone() })
     }
 
-    /// Whether a landing brings a merge commit.
+    /// Whether the new commits of a landing include a merge commit.
     ///
     /// # Errors
     /// [`GitError`] if the repository lacks one of the two commits.
@@ -152,13 +160,15 @@ impl GatedRepository {
         Ok(commits.map(|(author, message)| ListedCommit::new(author, message)).collect())
     }
 
-    /// Fetches both commits of a landing. Three dots also work after commits with old dates.
+    /// Fetches both commits of a landing, and returns the range `old...new`. With two dots, git can list too many
+    /// commits if the history has commits with old dates.
     fn range_of(&self, land: &LandPayload) -> Result<String, GitError> {
         let (old, new) = self.commit(&land.old)?.zip(self.commit(&land.new)?).ok_or(GitError::Unreadable("an id"))?;
         Ok(format!("{old}...{new}"))
     }
 
-    /// Stores a commit message beside the evidence, where it stays while an open request names its digest.
+    /// Stores a commit message under the refs for evidence, and returns its digest. The message is kept as long as an
+    /// open request names that digest.
     ///
     /// # Errors
     /// [`GitError`] if the repository refuses the push.
@@ -170,7 +180,8 @@ impl GatedRepository {
         Ok(digest)
     }
 
-    /// What the repository stores as the message with this digest. The build checks the digest.
+    /// Reads the commit message that is stored under this digest. The content is not verified here: the build of the
+    /// commit checks the digest.
     pub(super) async fn stored_message(&self, digest: Digest) -> Result<Vec<u8>, GitError> {
         self.read_blob(&format!("{EVIDENCE}{digest}"), "").await
     }
@@ -185,6 +196,8 @@ impl GatedRepository {
         (Digest::of(&log) == digest).then(|| log_end(&log))
     }
 
+    /// Reads the blob that a ref points to, or the file `path` (written as `:NAME`) below that ref. A relay fetches the
+    /// ref, and deletes it from its copy afterwards.
     async fn read_blob(&self, reference: &str, path: &str) -> Result<Vec<u8>, GitError> {
         self.fetch(reference)?;
         let name = format!("{reference}{path}");

@@ -1,5 +1,6 @@
-//! Remembers the changed lines of one change. The service needs them twice if the branch has not moved: to list a
-//! request, and to build it.
+//! Caches the changed lines of the last change that the git gate's service has compared.
+//!
+//! If the branch has not moved, the service needs the same lines twice: to list a landing request, and to build it.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -13,7 +14,8 @@ use crate::git::{Git, GitError};
 pub(super) struct LastLines(Mutex<Option<([Bytes; 2], ChangedLinesV1)>>);
 
 impl LastLines {
-    /// Like [`Git::changed_lines`]. `None` is not remembered, because a missing file can arrive later.
+    /// Like [`Git::changed_lines`]. The result `None` is not cached, because it may be due to a missing file that
+    /// arrives later.
     pub(super) fn between(&self, git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, GitError> {
         let commits = [old.clone(), new.clone()];
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,7 +1,9 @@
-//! Sends the verifiers what a landing needs, so that they need not fetch it. The leader forwards it.
+//! Sends the verifiers a *pack* with the git objects and evidence files of a landing, so that they need not fetch them.
+//! The git gate's service sends the pack to the leader before the ballot, and the leader forwards it.
 //!
-//! The gate signs that its repository has the candidates and the evidence. So it reads each of them by its ref, as a
-//! verifier's fetch would. A pack only saves time: the verifiers fetch whatever it lacks.
+//! The gate signs a statement that its repository has the candidates and the evidence. To make that true, the gate
+//! reads each of them by its ref, as a verifier's fetch would. A pack only saves time: the verifiers fetch whatever it
+//! lacks.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,7 +24,8 @@ use crate::git::{Git, ObjectId, read_at_most};
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long no pack is sent after the leader has not accepted one. Nodes of release 1.0.0 accept none.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
-/// A search for deltas would cost more time than it saves.
+/// The git command that writes the objects. `--window=0` turns off the search for deltas, which would cost more time
+/// than it saves.
 const PACK_OBJECTS: [&str; 6] = ["pack-objects", "--revs", "--stdout", "-q", "--window=0", "--threads=1"];
 
 /// What a pack is to contain.
@@ -31,7 +34,8 @@ pub(super) struct PackContents {
     pub(super) repository: Name,
     /// The commit to land, and the commit of its request if that differs.
     pub(super) candidates: Vec<Bytes>,
-    /// A commit that the verifiers should have. Without it, the pack has no git objects.
+    /// A commit that the verifiers are expected to have already. Its objects are left out. If this is `None`, the pack
+    /// has no git objects.
     pub(super) base: Option<ObjectId>,
     pub(super) evidence: Vec<Digest>,
 }
@@ -42,22 +46,27 @@ pub(super) struct PackSender(Mutex<Sent>);
 
 #[derive(Default)]
 struct Sent {
+    /// The contents of the last pack, if the leader has accepted it.
     last: Option<PackContents>,
+    /// When the current `FAILURE_PAUSE` began.
     failed_at: Option<Monotonic>,
 }
 
 impl PackSender {
-    /// Returns when the leader has the pack, so that the pack reaches the verifiers before the ballot.
+    /// Sends a pack, unless the same contents were just sent or sending is paused. Waits for the leader's answer, so
+    /// that the pack reaches the verifiers before the ballot.
     pub(super) async fn send(&self, client: &Client, signer: &Signer, git: &Git, contents: PackContents) {
         if !self.is_due(&contents) {
             return;
         }
         let (statement, pack) = make(git, &contents, TIMEOUT).await;
+        // The statement does not depend on the organism's rules, so its epoch is always 0.
         let scope = Scope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
         let pack = v1::CandidatePack { statement: signer.seal(scope, &statement).to_canonical(), ..pack };
         let answer = client.nodes.support(Support::Pack(pack), TIMEOUT).await;
         let mut sent = self.sent();
-        // One failure after a success does not mean that the leader is of an earlier release.
+        // Do not pause for the first failure after a success. It does not mean that the leader runs a release without
+        // packs.
         let failed_at = (answer.is_err() && sent.last.is_none()).then(Monotonic::now);
         *sent = Sent { last: answer.is_ok().then_some(contents), failed_at };
     }
@@ -72,7 +81,8 @@ impl PackSender {
     }
 }
 
-/// The statement to sign, and the pack without it. Leaves out what is too large, or is not in the repository.
+/// Returns the statement that the gate must sign, and the pack, whose `statement` is still empty. Leaves out what is
+/// too large, or is not in the repository.
 async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStatementV1, v1::CandidatePack) {
     let (objects, evidence) =
         join(new_objects(git, contents, within), evidence_files(git, &contents.evidence, within)).await;
@@ -87,7 +97,8 @@ async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStat
     (statement, v1::CandidatePack { statement: Vec::new(), objects, evidence })
 }
 
-/// A git pack with the objects of the candidates that the base lacks.
+/// A git pack with the objects that the candidates add to the base. `None` if there is no base, if the pack is too
+/// large, or if git fails or takes too long.
 async fn new_objects(git: &Git, contents: &PackContents, within: Duration) -> Option<Vec<u8>> {
     let mut revisions = format!("^{}\n", contents.base.as_ref()?);
     for candidate in &contents.candidates {
@@ -114,7 +125,7 @@ async fn evidence_files(git: &Git, digests: &[Digest], within: Duration) -> Vec<
     for digest in digests.iter().take(FILES_MAX) {
         let arguments = ["cat-file", "blob", &format!("{EVIDENCE}{digest}")];
         let read = git.run_limited(&arguments, bytes_left.min(FILE_BYTES_MAX) as u64, within).await;
-        // A file that was cut has another digest.
+        // Comparing the digest also leaves out a file that was cut at the limit.
         if let Ok((bytes, _)) = read
             && Digest::of(&bytes) == *digest
         {

@@ -9,18 +9,21 @@ use crate::git::{Git, GitError};
 pub(super) fn excess(git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<String>, GitError> {
     let [old, new] = [old, new].map(|it| hex::encode(&it.0));
     let listed = git.line(&["diff-tree", "-r", "--raw", "--no-renames", &old, &new])?;
+    // The fourth field of each line is the id of the file's new content.
     let blobs = Vec::from_iter(listed.lines().filter_map(|it| it.split(' ').nth(3)));
     if blobs.len() as u64 > LANDING_FILES_MAX {
-        return Ok(sentence(blobs.len() as u64, 0));
+        // There are too many files, so their sizes do not matter.
+        return Ok(limit_message(blobs.len() as u64, 0));
     }
     // A removed file has an id of zeros. A submodule has no size here.
     let ids = String::from_iter(blobs.iter().filter(|id| id.bytes().any(|it| it != b'0')).flat_map(|id| [*id, "\n"]));
     let sizes = git.run_with_input(&["cat-file", "--batch-check=%(objectsize)"], ids.as_bytes())?;
     let bytes = String::from_utf8_lossy(&sizes).lines().filter_map(|it| it.parse().ok()).fold(0, u64::saturating_add);
-    Ok(sentence(blobs.len() as u64, bytes))
+    Ok(limit_message(blobs.len() as u64, bytes))
 }
 
-fn sentence(files: u64, bytes: u64) -> Option<String> {
+/// The message that names the exceeded limit. `None` if both counts are within their limits.
+fn limit_message(files: u64, bytes: u64) -> Option<String> {
     let (count, what, limit) = match (files > LANDING_FILES_MAX, bytes > LANDING_BYTES_MAX) {
         (true, _) => (files, "files", LANDING_FILES_MAX),
         (false, true) => (bytes, "bytes", LANDING_BYTES_MAX),

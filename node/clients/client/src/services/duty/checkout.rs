@@ -1,4 +1,7 @@
-//! The clone of one duty. A program gets a copy and returns a patch, so git never runs here with that program's settings.
+//! The git clone that a worker or reviewer service uses for one duty.
+//!
+//! The service's program, such as a coding agent, works on a copy of the clone, and returns a patch. So git never runs
+//! in this clone with settings that the program has written. The *base* is the commit for which the clone was made.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +23,7 @@ use crate::push::{self, Stored};
 
 /// Most bytes of a diff that a reviewer gets.
 const DIFF_BYTES_MAX: u64 = 4 << 20;
-/// How long git may take for it.
+/// How long git may take for that diff.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A new clone. The name of its folder begins with the id of the run or panel, and dropping it removes the folder.
@@ -46,7 +49,7 @@ pub(crate) fn object_id(commit: &Bytes) -> Result<(ObjectId, ObjectFormat), GitE
 }
 
 impl<'a> Checkout<'a> {
-    /// A clone without files.
+    /// Fetches the commit into a new clone below `parent`. Checks out no files.
     pub(super) fn fetch(
         assignment: &'a Assignment,
         parent: &Path,
@@ -63,7 +66,7 @@ impl<'a> Checkout<'a> {
         Ok(Checkout { assignment, remote, git, base, format, _folder: folder })
     }
 
-    /// Adds what a clone gives: the files with their attributes, the content of Git LFS, and tags.
+    /// Adds what `git clone` would provide: the files with their attributes, the content of Git LFS, and tags.
     pub(super) fn with_files(self) -> Result<Checkout<'a>, Failure> {
         let git = &self.git;
         let Remote { name, address } = &self.remote;
@@ -92,7 +95,7 @@ impl<'a> Checkout<'a> {
     /// Fetches another commit, with the Git LFS content that it adds.
     ///
     /// # Errors
-    /// [`Failure`] if the repository does not give it.
+    /// [`Failure`] if the commit cannot be fetched.
     pub fn add(&self, commit: &Bytes) -> Result<(), Failure> {
         let (id, format) = object_id(commit)?;
         checkout::fetch(self.tree(), &self.remote.address, &id, &Reporter::default())?;
@@ -113,7 +116,7 @@ impl<'a> Checkout<'a> {
         checkout::make_editable(&self.git, &self.remote.address, &tree?)
     }
 
-    /// The tree of the base with a patch. Changes the index, and no file.
+    /// Applies a patch to the base, and returns the id of the resulting tree. Changes the index, but no file.
     fn patched(&self, patch: &[u8]) -> Result<String, GitError> {
         self.git.run(&["read-tree", &self.base.to_string()])?;
         self.git.run_with_input(&["apply", "--cached", "--whitespace=nowarn"], patch)?;
@@ -143,7 +146,8 @@ impl<'a> Checkout<'a> {
     /// Compares a commit of this clone with the base.
     ///
     /// # Errors
-    /// A failure of usage if the diff is too large, or if the commit brings history that the diff does not show.
+    /// A usage failure if the diff is too large, or if the base is not the commit's only parent. Such a commit would
+    /// add history that the diff does not show.
     pub async fn change(&self, commit: &Bytes) -> Result<Change, Failure> {
         let base = self.base.to_string();
         let commit = hex::encode(&commit.0);
@@ -153,7 +157,8 @@ impl<'a> Checkout<'a> {
         compare(&self.git, &base, &commit).await
     }
 
-    /// Uploads the content of the Git LFS files that a commit adds. `contents` are those that the program has written.
+    /// Uploads the content of the Git LFS files that a commit adds. `contents` holds the LFS contents that the program
+    /// has written.
     ///
     /// # Errors
     /// [`Failure`] if neither `contents` nor the repository has the content of a new pointer, or after a long outage.
@@ -189,10 +194,10 @@ impl<'a> Checkout<'a> {
 /// Compares two commits or trees of a clone.
 ///
 /// # Errors
-/// A failure of usage if the diff is too large.
+/// A usage failure if the diff is too large.
 pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Change, Failure> {
     let compare = ["diff-tree", "-r", "--no-renames", "--ignore-submodules=none", base, commit];
-    // One zero byte must not hide a source file from its reviewer.
+    // Without `--text`, git would treat a source file with one zero byte as binary, and hide it from the reviewer.
     let arguments = [&compare[..], &["-p", "--text"]].concat();
     let (diff, is_cut) = git.run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT).await?;
     if is_cut {

@@ -1,4 +1,7 @@
-//! Gets the commit of a run checked, and lands it. The commit is at the gate, so any confirmed worker can do both.
+//! The duties of a worker after a run has delivered its commit: request the checks for that commit, and land it.
+//!
+//! The commit is stored in the gated repository. So any worker that persons have confirmed can perform these duties,
+//! not only the worker that made the commit.
 
 use std::path::Path;
 
@@ -11,7 +14,7 @@ use crate::checkout::lfs::LfsError;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::work::land::Land;
 
-/// Refusals that say nothing about the commit. Either they pass, or the journal ends the run by itself.
+/// Refusals that say nothing about the commit. Either they go away with time, or the journal ends the run by itself.
 const TRANSIENT: [Refusal; 8] = [
     Refusal::StaleHead,
     Refusal::ResourceReserved,
@@ -28,11 +31,12 @@ impl Assignment {
     fn landing(&self, folder: &Path) -> Result<(Land, Checkout<'_>), Failure> {
         let land = self.run()?.landing().ok_or_else(|| refused(Refusal::WrongState))?;
         let clone = Checkout::fetch(self, folder, &land.resource.repository, &land.new)?;
-        // If content is missing, the landing refuses with that cause, which ends the run.
+        // Only an outage is an error here. If LFS content is missing, the landing is refused for that reason later,
+        // which ends the run.
         if let Err(outage @ LfsError::Outage(_)) = clone.keep_lfs_since(&land.old) {
             return Err(outage.into());
         }
-        // A relative path would start at the clone.
+        // Make a local path absolute, because the landing would resolve a relative path against the clone.
         let address = &clone.remote.address;
         let address = Path::new(address).canonicalize().map_or(address.clone(), |it| it.display().to_string());
         let request = Land {
@@ -45,7 +49,8 @@ impl Assignment {
         Ok((request, clone))
     }
 
-    /// Requests the named checks, and waits for them. The journal reads their results by itself.
+    /// Requests the named checks, and waits for them. A failed check is no error here, because the journal acts on the
+    /// results by itself.
     ///
     /// # Errors
     /// [`Failure`] if a check has no result.
@@ -57,17 +62,20 @@ impl Assignment {
         }
     }
 
-    /// Lands the approved commit by the ordinary decision. A refusal ends the run, and is a finding for the next one.
+    /// Lands the approved commit by the ordinary decision. A lasting refusal ends the run, and becomes a finding for
+    /// the next run.
     ///
     /// # Errors
     /// [`Failure`] if another try may succeed.
     pub async fn land(&self, folder: &Path) -> Result<(), Failure> {
         let (mut request, _clone) = self.landing(folder)?;
         request.mission = Some(self.facts.number);
+        // Continue with the mission's last landing intent, if an earlier process has created one.
         let mut positions = self.facts.state.path.iter().rev();
         request.intent = positions.find_map(|it| it.landing);
         let mut landed = self.client.land(&request).await.map_err(Failure::from);
-        // The intent of an earlier process may have ended for any reason. But persons who have declined are not asked again.
+        // That intent may have ended for any reason, so after a failure try once with a new intent. The exception is a
+        // decline: persons who have declined are not asked again.
         if request.intent.is_some() && landed.as_ref().is_err_and(|it| it.cause != Some(FailureCause::Declined)) {
             request.intent = None;
             landed = self.client.land(&request).await.map_err(Failure::from);

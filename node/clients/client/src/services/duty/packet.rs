@@ -1,4 +1,7 @@
-//! The texts of a packet, from the proven leaves that it names.
+//! Builds the packet, which is the task and context that a worker's or reviewer's program receives.
+//!
+//! The journal's `PacketV1` contains no texts, only digests and references to earlier events of missions. This file
+//! reads those events, verifies their receipts, and turns each into a `Remark`.
 
 use std::path::Path;
 
@@ -64,7 +67,7 @@ pub struct SeatOrders {
 pub struct Remark {
     /// A subject, `founder` or `journal`.
     pub by: String,
-    /// The word of its event, or why a run has ended.
+    /// The kind of the event, as one word. For the end of a run, the word says why the run has ended.
     pub kind: &'static str,
     /// One or more lines.
     pub text: String,
@@ -74,7 +77,7 @@ impl Assignment {
     /// The packet of a run that has started, or of a panel.
     ///
     /// # Errors
-    /// [`Failure`] unless receipts prove it, and it is about this contract.
+    /// [`Failure`] if receipts do not prove the packet, or if the packet belongs to another contract.
     pub async fn packet(&self, contract: &ContractV1) -> Result<Packet, Failure> {
         let packet = self.proven_change(|change| match change {
             RunChange::Started(packet) | RunChange::PanelOpened(packet) => Some(packet.clone()),
@@ -104,6 +107,7 @@ impl Assignment {
             return Err(unproven("the contract of the packet"));
         }
         let mut findings = Vec::new();
+        // The last commit that a run has left, with that run's id. It becomes `previous` when the run ends.
         let mut delivered = None;
         let mut previous = None;
         for (mission, head) in &packet.sources {
@@ -144,7 +148,8 @@ impl Assignment {
         })
     }
 
-    /// Records the commit with the change of a program that has run out of budget. The next attempt begins with it.
+    /// Records, in a note of the mission, the commit with the unfinished work of a program that has run out of budget.
+    /// The next attempt begins with that commit.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the note, or if no node answers.
@@ -167,6 +172,7 @@ impl Assignment {
         }
     }
 
+    /// What the step's terms ask of this service, in the role that it has in the step.
     fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
         let subject = self.subject();
         let is_chair = terms.panel_optional.iter().any(|it| it.chair == *subject);
@@ -182,10 +188,13 @@ impl Assignment {
         };
         let of_role = terms.seats.iter().filter(|seat| seat.role == role);
         // A seat that names no member applies to every service in its role.
-        let own = of_role.filter(|seat| seat.member_optional.as_ref().is_none_or(|member| member == subject));
+        let own_seats = of_role.filter(|seat| seat.member_optional.as_ref().is_none_or(|member| member == subject));
         SeatOrders {
-            instruction: Vec::from_iter(own.clone().map(|it| it.instruction.as_str())).join("\n").trim().to_owned(),
-            capabilities: own.flat_map(|it| it.capabilities.clone()).collect(),
+            instruction: Vec::from_iter(own_seats.clone().map(|it| it.instruction.as_str()))
+                .join("\n")
+                .trim()
+                .to_owned(),
+            capabilities: own_seats.flat_map(|it| it.capabilities.clone()).collect(),
             setup: match &terms.setup_optional {
                 Some(setup) if role == SeatRole::Worker => setup.as_str().to_owned(),
                 _ => String::new(),
@@ -193,9 +202,10 @@ impl Assignment {
         }
     }
 
+    /// Turns an event of the mission into a remark for the packet.
     async fn remark(&self, contract: &ContractV1, event: &MissionEventV1) -> Remark {
         let (by, text) = match (&event.basis, &event.change) {
-            (MissionBasis::Command(origin), _) => (origin.subject_id.as_str(), written(event)),
+            (MissionBasis::Command(origin), _) => (origin.subject_id.as_str(), written_text(event)),
             (MissionBasis::Answer(answer), _) => ("founder", Some(answer.reason.to_string())),
             (_, MissionChange::Run(_, RunChange::Ended(_, Some(receipt)))) => {
                 ("journal", self.failed_check(contract, receipt).await)
@@ -218,33 +228,34 @@ impl Assignment {
         let remote = self.remote(&contract.place).ok()?;
         let log = read_log(&Git::in_folder(Path::new(".")), &remote.address, &found.log_digest).await;
         let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
-        Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, lines("", &found.findings)))
+        Some(format!("check {}: {}{}{end}", receipt.gate_id, receipt.command, bullet_lines("", &found.findings)))
     }
 }
 
-/// How the note with a run's unfinished change begins. Journals store it, so the text must stay.
+/// The prefix of the note that records a run's unfinished change. Journals store this text, so it must not change.
 fn unfinished_marker(run: Digest) -> String {
     format!("the unfinished change of run {run} is commit ")
 }
 
-/// What an agent has written in its command.
-fn written(event: &MissionEventV1) -> Option<String> {
+/// The text that an agent has written in the command behind an event: the task of a mission's branch, a debrief or a
+/// review. `None` for other commands.
+fn written_text(event: &MissionEventV1) -> Option<String> {
     if let MissionActV1::Branch(branch) = act(event)? {
         return Some(branch.contract.task_optional?.to_string());
     }
     match run_act(event)? {
         RunActV1::Deliver(_, debrief) | RunActV1::Fail(_, debrief) => {
             let DebriefV1 { outcome, deviations, notes, .. } = debrief;
-            Some(format!("{outcome}{}{}", lines("deviation: ", &deviations), lines("note: ", &notes)))
+            Some(format!("{outcome}{}{}", bullet_lines("deviation: ", &deviations), bullet_lines("note: ", &notes)))
         }
         RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) => {
             let ReviewV1 { verdict, summary, findings, .. } = review;
-            Some(format!("{verdict}: {summary}{}", lines("", &findings)))
+            Some(format!("{verdict}: {summary}{}", bullet_lines("", &findings)))
         }
         _ => None,
     }
 }
 
-fn lines(label: &str, texts: &[Text]) -> String {
+fn bullet_lines(label: &str, texts: &[Text]) -> String {
     texts.iter().map(|it| format!("\n- {label}{it}")).collect()
 }

@@ -1,4 +1,7 @@
-//! Finds out whether the base of a failed commit fails too.
+//! After a check has failed on a commit, finds out whether it fails on the commit's base too.
+//!
+//! The runner adds the answer to the receipt's findings. It tells the agent whether its own change has caused the
+//! failure.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,13 +21,14 @@ use crate::services::attest::isolated::Workspace;
 use crate::services::attest::setup::SETUP_FAILED;
 
 const BASE_PASSES: &str = "its base passes";
-/// How long a pass counts. After that a new dependency or the date may have broken the same commit.
+/// How long a pass is remembered. After that a new dependency or the date may have broken the same commit.
 const AGE_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// When each check has last passed on each commit.
 type Passes = BTreeMap<(Digest, Bytes), Monotonic>;
 
-/// The checks that have passed on this runner in the last hour. A base among them does not run again.
+/// The checks that have passed on this runner in the last hour. If a base has passed recently, the check does not run
+/// on it again.
 #[derive(Clone, Debug, Default)]
 pub struct RecentResults {
     passes: Arc<Mutex<Passes>>,
@@ -38,7 +42,8 @@ impl RecentResults {
         passes
     }
 
-    /// Remembers a pass. To a failure it adds whether the base fails too.
+    /// If the receipt is a pass, remembers it. Otherwise adds a finding that says whether the check fails on the base
+    /// too.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work.
@@ -55,17 +60,18 @@ impl RecentResults {
             self.passes().insert((check, job.request.land.new.clone()), Monotonic::now());
             return Ok(());
         }
-        // A command that has not started has no environment.
+        // Skip the base if the command has not even started. Its receipt then has no digest of an environment.
         let has_run = |it: &GateReceiptV1| it.environment_digest != Digest::ZERO;
         let Some((id, _)) = ObjectId::of_bytes(&base.0).filter(|_| has_run(receipt)) else {
             return Ok(());
         };
         let key = (check, base.clone());
         let has_failed_setup = has_finding(receipt, SETUP_FAILED);
-        let found = &mut receipt.verdict_and_findings;
-        // The journal gives a run's check without terms only one time limit, so the base gets the rest of it.
-        let used = Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
-        let left = if job.check.terms.is_empty() {
+        let run_findings = &mut receipt.verdict_and_findings;
+        // In a mission's run, the journal allows a check without terms only its time limit, once. So the base gets only
+        // the time that the commit has not used. For a check with terms, the base gets its usual time limit.
+        let used = Duration::from_millis(run_findings.ended_at_clock.saturating_sub(run_findings.started_at_clock));
+        let time_for_base = if job.check.terms.is_empty() {
             Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used)
         } else {
             Duration::from_millis(CHECK_TTL_MS)
@@ -75,7 +81,7 @@ impl RecentResults {
         let finding = if can_reuse_pass {
             BASE_PASSES
         } else {
-            match world::timeout(left, workspace.run_other(&id, cache)).await.ok().transpose()? {
+            match world::timeout(time_for_base, workspace.run_other(&id, cache)).await.ok().transpose()? {
                 Some(it) if it.has_passed() => {
                     self.passes().insert(key, Monotonic::now());
                     BASE_PASSES
@@ -85,7 +91,7 @@ impl RecentResults {
                 None => "no time was left to try its base",
             }
         };
-        found.findings.push(Text::lossy(finding));
+        run_findings.findings.push(Text::lossy(finding));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Fetches the history of a repository before its first job.
+//! Lets a runner fetch the history of a repository before its first job, so that the job starts sooner.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::services::attest::Sandbox;
 /// How long the repository may take to name its default branch.
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Gives a sandbox the history of a repository's default branch, so that a job fetches only the rest. Blocks.
+/// Stores the history of a repository's default branch in the sandbox's folder, so that a job fetches only the
+/// remaining commits. The call blocks.
 ///
 /// # Errors
 /// [`Failure`] if the repository does not answer, or has no default branch yet.

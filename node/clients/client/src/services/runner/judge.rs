@@ -1,4 +1,9 @@
-//! Finds out why persons must decide a commit that has passed its check, and adds that to the receipt.
+//! Finds the reasons why persons must decide about a commit although it has passed its check, and adds them to the
+//! receipt. The runner calls this after it has run a named check.
+//!
+//! A *redefinition* is a change to a file that determines what the check does. A *weakening* removes, skips or loosens
+//! an old test. A *loss* is a weakening that the test reports reveal. The *second run* runs the commit with the base's
+//! version of the tests.
 //!
 //! ```text
 //!   texts of both commits ──▶ redefinition, weakened tests ─┐
@@ -23,19 +28,20 @@ use crate::services::attest::Cache;
 use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::observe::Seen;
 
-/// How many weakened tests a receipt names. A log has the others.
+/// How many weakened tests a receipt names. If there are more, a log has the full list.
 const NAMED_MAX: usize = 20;
 
-/// One sentence for persons. The journal bounds the whole receipt.
+/// One sentence for persons. It is short, because the journal limits the size of the whole receipt.
 type Sentence = BoundedText<240>;
 
 /// All that speaks against a landing without persons.
 #[derive(Default)]
 pub(super) struct Judged {
+    /// A sentence that says how the commit redefines the check.
     redefinition: Option<String>,
-    /// Removals come first.
+    /// One sentence for each weakened test. Removed tests come first.
     weakenings: Vec<String>,
-    /// Present if the commit changes a path that can have tests.
+    /// Digest of the changed paths that can contain tests. `None` if the commit changes no such path.
     paths_digest: Option<Digest>,
     /// The run with the base's tests.
     second_run: Option<Ran>,
@@ -82,7 +88,8 @@ impl ProvenJob {
         Ok(judged)
     }
 
-    /// Adds the tests that no longer pass. Then it looks for a changed script.
+    /// Judges what the sandbox has observed. Adds a weakening for each test that passes on the base, but no longer on
+    /// the commit. Then, unless a redefinition is already known, looks for a changed script that the check has started.
     async fn judge_runs(
         &self,
         workspace: &Workspace<'_>,
@@ -92,7 +99,8 @@ impl ProvenJob {
     ) -> Result<(), Failure> {
         let check = &self.job.check;
         if check.options().protection == TestProtection::Report {
-            // If old tests may change, the commit must only pass them as the base has them.
+            // If old tests may change, the commit only has to pass the base's version of them. So use the report of the
+            // second run.
             let compared = match &judged.second_run {
                 Some(second_run) if check.terms.old_tests_may_change => &second_run.seen,
                 _ => seen,
@@ -112,8 +120,9 @@ impl ProvenJob {
             return Ok(());
         }
         let scripts = Scripts { workspace, check, cache };
-        // The milder rule, `first_needed`, applies only if the reports of both commits name their tests.
-        // Otherwise a commit could earn that rule by adding the first report.
+        // `first_changed` objects to any changed script. The milder `first_needed` objects only if the check does not
+        // pass with the base's version of the script. It applies only if the reports of both commits name their tests.
+        // If the commit's report were enough, a commit could get the milder rule by adding the first report.
         let base_report = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
         let base_names_tests = base_report.is_some_and(|it| it.names_its_tests());
         judged.redefinition = if base_names_tests && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
@@ -127,7 +136,8 @@ impl ProvenJob {
     }
 }
 
-/// The losses that the comparison of texts has not named as removed.
+/// One sentence for each loss. Leaves out a missing test whose removal is already in `named`, the sentences from the
+/// comparison of the test files.
 fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
     let is_named = |loss: &Loss| match loss {
         Loss::Missing(test) => {
@@ -139,19 +149,20 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 }
 
 impl Judged {
-    /// Writes all findings into a receipt of a named check, and returns the logs that they name. Below feature level 11,
-    /// `lists_all` is not set, and the journal shows only one sentence about the texts.
+    /// Writes all findings into a receipt of a named check, and returns the logs that they name. If `lists_all` is not
+    /// set, as below feature level 11, the receipt gets only the first weakening.
     pub(super) fn add_to(self, receipt: &mut GateReceiptV1, lists_all: bool) -> Vec<Vec<u8>> {
-        // The commit chooses the names in a sentence, and persons read it in the text that they approve.
+        // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
+        // persons approve.
         let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
         let mut logs = Vec::new();
         if lists_all {
             let mut full_list = (named.join("\n") + "\n").into_bytes();
-            let more = named.len().saturating_sub(NAMED_MAX);
+            let omitted_count = named.len().saturating_sub(NAMED_MAX);
             named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
-            if more > 0 {
+            if omitted_count > 0 {
                 full_list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
-                named.push(format!("and {more} more: redlatch check log {}", Digest::of(&full_list)));
+                named.push(format!("and {omitted_count} more: redlatch check log {}", Digest::of(&full_list)));
                 logs.push(full_list);
             }
         } else {

@@ -1,4 +1,8 @@
-//! Counts cases in the proven journal, answers requests for measurements, and reports agents with too many errors.
+//! Lets a runner keep the track records of agents and reviewers, if the evidence rule lists that runner.
+//!
+//! The runner reads the journal's leaves with their proofs, and counts the cases. A *measurement* is its signed count
+//! for one *cohort*, the cases of one subject with certain actions, risks and resources. The runner answers requests
+//! for measurements. It also reports an agent with too many errors to the sentinel, so that the agent is demoted.
 
 use std::time::Duration;
 
@@ -12,7 +16,8 @@ use crate::failure::Failure;
 
 /// How long the sentinel may take. Measurements wait meanwhile.
 const SENTINEL_DEADLINE: Duration = Duration::from_secs(3);
-/// The refusals of a measurement whose request is answered, replaced or void by now.
+/// The refusals that are ignored, because they mean that the request for a measurement is answered, replaced or void by
+/// now.
 const OUTDATED: [Refusal; 4] =
     [Refusal::AlreadySpent, Refusal::SelfAuthorization, Refusal::StaleScope, Refusal::Expired];
 
@@ -43,7 +48,8 @@ impl Measurer {
         rule.is_some_and(|it| it.runners.contains(&self.runner))
     }
 
-    /// Reads and proves the new leaves. Returns whether the evidence rule lists this runner; otherwise it reads none.
+    /// Reads and proves the new leaves. Returns whether the evidence rule lists this runner. If it does not, no leaves
+    /// are read.
     /// Use the other methods only after this one has returned `true`.
     ///
     /// # Errors
@@ -65,13 +71,13 @@ impl Measurer {
         self.leaves_read
     }
 
-    /// Whether the leaves so far have this request.
+    /// Whether the leaves that were read so far contain this request for a measurement.
     pub fn knows(&self, cohort: &Digest, request: EventId) -> bool {
         self.ledger.cases.answer(cohort, request).is_some()
     }
 
-    /// Answers each request that waits for this runner. No agent is measured unless the sentinel would accept a report,
-    /// so that no tier rises where it cannot fall.
+    /// Answers each request that waits for this runner. An agent is measured only if the sentinel would accept a report
+    /// of errors. Otherwise the agent could be promoted, but never demoted.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses a measurement, or if the sentinel or the nodes do not answer.
@@ -115,10 +121,11 @@ impl Measurer {
         results.into_iter().collect()
     }
 
-    /// Asks whether the sentinel would accept a report. Stops nothing.
+    /// Tests whether the sentinel would accept a report. The test reports 0 errors for the runner itself, which stops
+    /// nothing.
     ///
     /// # Errors
-    /// [`Failure`] with the reason why no agent would be demoted.
+    /// [`Failure`] if the sentinel does not accept the report. No agent could then be demoted.
     pub async fn probe_sentinel(&self) -> Result<(), Failure> {
         self.report(&self.runner, 0).await
     }

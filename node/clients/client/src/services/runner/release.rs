@@ -1,4 +1,7 @@
-//! The gates and the review of a release candidate. Each job fetches the files again, and compares them with the manifest.
+//! Runs the gates of a release candidate for a runner, and fetches the candidate's material for a reviewer.
+//!
+//! In this file a *gate* is a named test of a release's files, not a git gate. Each job fetches the files from the
+//! effector again, and compares them with the manifest.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -33,7 +36,8 @@ use crate::work::mission::facts::MissionFacts;
 
 /// How long a failed fetch is repeated. The effector may learn of a candidate later than this service.
 const FETCH_RETRY_TIME: Duration = Duration::from_secs(30);
-/// How much of the end of a log is searched for a metric. The sandbox cuts a long log only before that part.
+/// How much of the end of a log is searched for a metric. When the sandbox shortens a long log, it keeps at least this
+/// much of the end.
 const METRIC_BYTES_MAX: usize = 512 * 1_024;
 
 /// A candidate that persons have confirmed, and whose terms name this service.
@@ -49,7 +53,8 @@ pub struct ProvenRelease {
 }
 
 impl Client {
-    /// Reads the candidate of a mission. One node alone cannot make a service run its commands.
+    /// Reads the release candidate of a mission, and verifies the receipts. So one node alone cannot make a service run
+    /// its commands.
     ///
     /// # Errors
     /// [`Failure`] unless receipts prove the manifest and its confirmation.
@@ -57,9 +62,11 @@ impl Client {
         let client = self.for_call().await?;
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
-        let own = &signer.subject.subject_id;
-        let manifest =
-            facts.brief.manifest().filter(|it| it.terms.runners.contains(own) || it.terms.reviewers.contains(own));
+        let this_service = &signer.subject.subject_id;
+        let manifest = facts
+            .brief
+            .manifest()
+            .filter(|it| it.terms.runners.contains(this_service) || it.terms.reviewers.contains(this_service));
         let manifest = manifest.ok_or_else(|| unproven("a release that names this service"))?.clone();
         let unconfirmed = || unproven("that persons have confirmed the release");
         let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
@@ -79,8 +86,8 @@ impl Client {
 }
 
 impl ProvenRelease {
-    /// Fetches all files into a new folder below `parent`. The inner failure names a file that differs from the manifest:
-    /// that is a result, while an outage is none.
+    /// Fetches all files into a new folder below `parent`. The inner error names a file that differs from the manifest,
+    /// which is a finding against the candidate. The outer error, such as an outage, says nothing about the candidate.
     async fn fetch_files(&self, parent: &Path) -> Result<Result<Artifacts, Failure>, Failure> {
         let folder = parent.join("artifacts");
         let version = self.manifest.version.to_string();
@@ -102,7 +109,7 @@ impl ProvenRelease {
     /// Runs a gate, pushes its log, and reports the result, whether it has passed or not.
     ///
     /// # Errors
-    /// [`Failure`] if there is no result in the journal.
+    /// [`Failure`] if no result could be recorded in the journal.
     pub async fn run_gate(&self, gate: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let manifest = &self.manifest;
         let terms = &self.manifest.terms;
@@ -146,11 +153,12 @@ impl ProvenRelease {
         Ok(verdict)
     }
 
-    /// Fetches what a reviewer judges, below `parent`. A model has no tools, so the documents and the gates' logs are
-    /// also texts of the packet.
+    /// Fetches what a reviewer judges, below `parent`. A reviewer that is only a model cannot open files, so the packet
+    /// also contains the release's documents and the gates' logs as text.
     ///
     /// # Errors
-    /// [`Failure`] unless receipts prove that the gates have passed, or if repository or effector do not answer.
+    /// [`Failure`] if receipts do not prove that the gates have passed, or if the repository or the effector does not
+    /// answer.
     pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
         let manifest = &self.manifest;
         let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
@@ -173,7 +181,7 @@ impl ProvenRelease {
                     remarks.push(document(
                         if manifest.terms.build_optional.is_some() { "builder" } else { "proposer" },
                         kind,
-                        &beginning(&artifacts, file)?,
+                        &read_beginning(&artifacts, file)?,
                         file.bytes > DOCUMENT_BYTES_MAX,
                     ));
                 }
@@ -185,7 +193,7 @@ impl ProvenRelease {
         Ok(material)
     }
 
-    /// The end of the log of a gate that has passed.
+    /// A remark with the end of a gate's log. Fails unless a receipt proves that the gate has passed.
     async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
         let client = self.client.for_call().await?;
         let key = IndexKey::ReleaseGate(self.mission, gate.clone());
@@ -208,7 +216,8 @@ impl ProvenRelease {
     }
 }
 
-/// Reads the last line `NAME=VALUE` of a log. The gate fails without a value that meets the metric.
+/// Takes the metric's value from the last line of the form `NAME=VALUE` in the log, and adds it to the findings. Sets
+/// the verdict to failed if the value is missing, or does not meet the metric.
 fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
     let log = String::from_utf8_lossy(&log[skipped..]);
@@ -229,7 +238,8 @@ fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
     }));
 }
 
-fn beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
+/// Reads at most the first `DOCUMENT_BYTES_MAX` bytes of a release's file.
+fn read_beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
     let path = artifacts.folder.join(file.name.as_str());
     let mut bytes = Vec::new();
     File::open(&path)

@@ -1,4 +1,8 @@
-//! Compares the report of a commit with that of its base. The base's own landing has usually left that report.
+//! Compares the test report of a commit with the test report of its base, to find *losses*: tests that pass on the
+//! base, but are missing or skipped on the commit.
+//!
+//! The base's report usually exists already, because the base was checked for its own landing. It is then in this
+//! runner's memory, or a runner's signed receipt names it. Otherwise the check runs on the base.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -43,10 +47,12 @@ impl Reports {
         }
     }
 
-    /// What `report` lacks of the tests that pass on the base. The inner error says why the two cannot be compared.
+    /// The tests that pass on the base, but not in `report`. The inner error says why the two reports cannot be
+    /// compared.
     ///
-    /// Before it names a loss, it has two runs of the base, one of them here and now. So no test counts whose name or
-    /// result depends on the time, or on another runner's machine.
+    /// Before this returns a loss, it runs the base once more on this machine, and requires the test in both reports of
+    /// the base. So a test whose name or result depends on the time, or on another runner's machine, is not reported as
+    /// lost.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work.
@@ -59,19 +65,19 @@ impl Reports {
     ) -> Result<Result<Vec<Loss>, String>, Failure> {
         let commit = Bytes(base.bytes().to_vec());
         let first = match self.get(check, &commit) {
-            Some(known) => known,
+            Some(kept_report) => kept_report,
             None => {
                 let mut ran = workspace.run_other(base, cache).await?;
                 if !ran.has_passed() {
-                    // An unsteady failure can end the run before most tests.
+                    // Try once more, because a flaky failure can end the run before most tests have started.
                     ran = workspace.run_other(base, cache).await?;
                 }
                 match ran.seen.report.clone() {
-                    Ok(own) if ran.has_passed() => {
-                        self.insert(check, &commit, own.clone());
-                        Arc::new(own)
+                    Ok(base_report) if ran.has_passed() => {
+                        self.insert(check, &commit, base_report.clone());
+                        Arc::new(base_report)
                     }
-                    Ok(own) if !own.is_empty() || report.is_empty() => Arc::new(own),
+                    Ok(base_report) if !base_report.is_empty() || report.is_empty() => Arc::new(base_report),
                     Ok(_) => return Ok(Err("the base fails without a report, so its tests are unknown".to_owned())),
                     Err(why) => return Ok(Err(format!("the report of the base cannot be read: {why}"))),
                 }
@@ -84,7 +90,8 @@ impl Reports {
         if report.is_empty() {
             return Ok(Err("the report is missing, but the base has one".to_owned()));
         }
-        // A run that breaks off would excuse all tests that it has not reached.
+        // Use the second run only if it has passed. A run that aborts early would hide the loss of every test that it
+        // has not reached.
         let again = workspace.run_other(base, cache).await?;
         let second = again.seen.report.as_ref().ok().filter(|it| again.has_passed() && !it.is_empty());
         Ok(Ok(report.lost_since(&first, second.unwrap_or(&first))))
@@ -92,7 +99,8 @@ impl Reports {
 }
 
 impl Client {
-    /// The report of a job's base, as one of the check's runners has signed it.
+    /// Fetches the test report of a job's base, which a signed receipt of one of the check's runners names. `None` if
+    /// there is no such receipt, or if the report cannot be fetched.
     pub(super) async fn signed_report(&self, proven: &ProvenJob, git: &Git) -> Option<Report> {
         let check = &proven.job.check;
         let client = self.for_call().await.ok()?;
@@ -101,12 +109,13 @@ impl Client {
         let receipt = listed.results.iter().rev().find_map(|result| {
             let signed = Envelope::from_canonical(&result.receipt).ok()?.open::<GateReceiptV1>().ok()?;
             let receipt = signed.record();
-            let counts = proven.runner_keys.contains(signed.key())
+            let is_usable = proven.runner_keys.contains(signed.key())
                 && receipt.check(&base).is_ok()
                 && receipt.check_optional.as_ref()?.definition_digest == check.digest();
-            counts.then(|| receipt.clone())
+            is_usable.then(|| receipt.clone())
         })?;
         let digest = receipt.artifact_digests.first()?;
+        // An empty list of tests is not stored in the repository.
         if *digest == Digest::of(b"") {
             return Some(Report::default());
         }

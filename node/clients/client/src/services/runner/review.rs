@@ -1,4 +1,8 @@
-//! What a reviewer judges outside a run, and when it may seal and show a verdict on a landing.
+//! Fetches the *material* that a reviewer judges outside a mission's run: a landing, or a release candidate.
+//!
+//! For a landing that persons decide, the reviewer first publishes only a hash of its verdict (it *seals* the verdict).
+//! It reveals the verdict once no person can decide the landing any more. The landing then counts as a case in the
+//! reviewer's track record.
 
 use std::path::Path;
 use std::time::Duration;
@@ -38,14 +42,14 @@ pub struct Material {
     pub diff: String,
     /// The files of a release.
     pub artifacts: Option<Artifacts>,
-    /// A reason to reject it without asking a program.
+    /// A reason to reject the change or the release without starting the reviewer's program.
     pub defect: Option<String>,
     git: Git,
     pub(super) folder: TempDir,
 }
 
 impl Material {
-    /// Clones a commit below `parent`, and checks out `base`. An empty base has no files.
+    /// Clones a commit below `parent`, and checks out `base`. If `base` is empty, no files are checked out.
     pub(super) fn fetch(
         parent: &Path,
         (address, protection): (&str, &ProtectionV1),
@@ -103,6 +107,7 @@ impl Material {
     }
 }
 
+/// A remark with the text of a document by the author `by`. If `is_cut` is set, the text says that its end is missing.
 pub(super) fn document(by: &str, kind: &'static str, bytes: &[u8], is_cut: bool) -> Remark {
     let end = if is_cut { "\n[the rest is left out]" } else { "" };
     Remark { by: by.to_owned(), kind, text: String::from_utf8_lossy(bytes).replace('\0', "\\0") + end }
@@ -132,10 +137,12 @@ impl Client {
 }
 
 impl ProvenLanding {
-    /// Fetches the change below `parent`. The checkout shows the base, so a change cannot bring settings for its reviewer.
+    /// Fetches the change below `parent`. The checkout has the files of the base, so that the change cannot plant
+    /// settings for the program that reviews it.
     ///
     /// # Errors
-    /// [`Failure`] unless the intent's own constitution lets this reviewer see it, or if the repository does not answer.
+    /// [`Failure`] if the constitution that the intent names does not let this reviewer see the change, or if the
+    /// repository does not answer.
     pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
         let intent = &self.intent;
         let constitution = &self.rules.constitution;
@@ -155,10 +162,11 @@ impl ProvenLanding {
         Ok(material)
     }
 
-    /// Checks that no person can still decide the landing. Otherwise one node could get the verdict early.
+    /// Checks that no person can still decide the landing. Call it before revealing the verdict. Without this check,
+    /// one node could obtain the verdict early.
     ///
     /// # Errors
-    /// [`Failure`] unless a receipt proves its decision or its end, or it has expired by this host's clock.
+    /// [`Failure`] if the intent has not expired by this host's clock, and no receipt proves its decision or its end.
     pub async fn check_decided(&self) -> Result<(), Failure> {
         let digest = self.intent.digest();
         if world::now_unix_ms() >= self.intent.expires_at {

@@ -1,9 +1,13 @@
-//! Finds a changed script that a check starts on its way to the tests. Such a script defines a check without a report.
+//! Finds a changed script that a check runs in order to start its tests. By changing such a script, a commit could make
+//! the check pass without testing anything. `judge` calls this module after a check has passed.
 //!
-//! The sandbox shows which files a run reads, and in which order. A script is on the way if the run reads it before any
-//! test. Otherwise it may be the code under test, and then the check fails without it. So the runner tries that.
+//! The sandbox shows which files a run reads, and in which order. If the check has no report that names its tests,
+//! `first_changed` applies, and any change of such a script redefines the check. A script that the run reads before the
+//! first test is taken to start the tests. A script that the run reads later may be the code under test instead. To
+//! tell, the runner empties the script and runs the check again: if it is the code under test, the check fails.
 //!
-//! With a report, such a script may change, but the commit must also pass with the base's version.
+//! If the reports name the tests, `first_needed` applies. The script may then change, but the commit must also pass
+//! with the base's version of the script.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +21,7 @@ use crate::services::attest::isolated::{FileFilter, Ran, Workspace};
 const SHELL_ENDINGS: [&str; 4] = ["sh", "bash", "zsh", "mk"];
 /// A file with such an ending is a script only if the command or another script names it.
 const OTHER_ENDINGS: [&str; 9] = ["py", "js", "mjs", "cjs", "ts", "rb", "pl", "php", "cmake"];
-/// For how many scripts of one landing the check runs again. Persons decide about further ones.
+/// For how many scripts of one landing the check runs again. If a landing changes more scripts, persons decide.
 const RUNS_MAX: usize = 3;
 /// In how many files the name of a script is searched.
 const CALLERS_MAX: usize = 200;
@@ -27,7 +31,7 @@ type Modes = BTreeMap<String, String>;
 /// When a run has first read each file. `None` if the sandbox cannot tell.
 type Reads<'a> = Option<&'a BTreeMap<String, f64>>;
 
-/// One landing of a check that has passed.
+/// What is needed to examine the scripts of one commit that has passed a check.
 pub(super) struct Scripts<'a> {
     pub(super) workspace: &'a Workspace<'a>,
     pub(super) check: &'a CheckV1,
@@ -54,14 +58,18 @@ pub(super) fn watched_files(check: &CheckV1, changed: &[String]) -> FileFilter {
     Box::new(move |mode, path| changed.contains(path) || is_program_entry(mode, path) || is_listed(path))
 }
 
-/// If the sandbox cannot tell, every file counts as read.
+/// Whether the run has read this file. If the sandbox cannot tell, every file counts as read.
 fn has_read(reads: Reads<'_>, path: &str) -> bool {
     reads.is_none_or(|it| it.contains_key(path))
 }
 
 impl Scripts<'_> {
-    /// The first changed script, unless the commit also passes with the scripts of the base. A report cannot show a step
-    /// that reports nothing, nor a script that writes the report.
+    /// The first changed script whose change the commit needs, because the check fails with the base's version of that
+    /// script. `None` if the check also passes with the base's scripts. If more than `RUNS_MAX` scripts have changed,
+    /// returns the first of them without a run.
+    ///
+    /// Comparing the reports is not enough. A script could drop a step that reports nothing, or write the report
+    /// itself.
     ///
     /// # Errors
     /// [`Failure`] if git or the sandbox does not work.
@@ -72,17 +80,19 @@ impl Scripts<'_> {
         reads: Reads<'_>,
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let (old, _) = self.changed_modes(base).await?;
+        let (base_modes, _) = self.changed_modes(base).await?;
         let first_test = self.first_test(reads).unwrap_or(f64::INFINITY);
         let is_early = |path: &str| match reads {
             Some(reads) => reads.get(path).is_some_and(|read_at| *read_at <= first_test),
             None => true,
         };
-        let scripts = Vec::from_iter(changed.iter().filter(|it| !is_test(it) && is_program(&old, it) && is_early(it)));
+        let scripts =
+            Vec::from_iter(changed.iter().filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)));
         if scripts.len() > RUNS_MAX {
             return Ok(Some(scripts[0]));
         }
-        // One of them can be the code under test, whose old version would hide the bug. So each also comes alone.
+        // Restore each script alone, and then all together. Restoring them only together is not enough: one script can
+        // be the code under test, and its old version would hide the bug that the commit adds to it.
         let together = (scripts.len() > 1).then_some(&scripts[..]);
         let base = base.to_string();
         for restored in scripts.chunks(1).chain(together) {
@@ -96,7 +106,8 @@ impl Scripts<'_> {
         Ok(None)
     }
 
-    /// The first of the `changed` paths that is such a script. `reads` are those of the commit's own run.
+    /// The first of the `changed` paths that is a script by which the check starts its tests. `None` if there is no
+    /// such path. `reads` says which files the commit's own run has read.
     ///
     /// # Errors
     /// [`Failure`] if git or the sandbox does not work.
@@ -108,25 +119,28 @@ impl Scripts<'_> {
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let changed = Vec::from_iter(changed.iter().filter(|it| !is_test(it)));
-        let (old, new) = self.changed_modes(base).await?;
+        let (base_modes, commit_modes) = self.changed_modes(base).await?;
         // A script that is deleted, or has another mode, may no longer run. The base's run shows whether it ran before.
-        let is_gone = |path: &str| is_program(&old, path) && old.get(path) != new.get(path) && !has_read(reads, path);
+        let is_gone = |path: &str| {
+            is_program(&base_modes, path) && base_modes.get(path) != commit_modes.get(path) && !has_read(reads, path)
+        };
         if changed.iter().any(|it| is_gone(it)) {
-            let of_base = self.workspace.run_other(base, self.cache).await?.seen.reads;
-            if let Some(script) = changed.iter().find(|it| is_gone(it) && has_read(of_base.as_ref(), it)) {
+            let base_reads = self.workspace.run_other(base, self.cache).await?.seen.reads;
+            if let Some(script) = changed.iter().find(|it| is_gone(it) && has_read(base_reads.as_ref(), it)) {
                 return Ok(Some(script));
             }
         }
-        let read = Vec::from_iter(changed.into_iter().filter(|it| new.contains_key(*it) && has_read(reads, it)));
+        let changed_and_read =
+            Vec::from_iter(changed.into_iter().filter(|it| commit_modes.contains_key(*it) && has_read(reads, it)));
         let first_test = self.first_test(reads);
         let is_early = |path: &str| match (reads, first_test) {
             (Some(reads), Some(first_test)) => reads.get(path).is_some_and(|read_at| *read_at < first_test),
             _ => false,
         };
-        if let Some(script) = read.iter().find(|it| is_program(&new, it) && is_early(it)) {
+        if let Some(script) = changed_and_read.iter().find(|it| is_program(&commit_modes, it) && is_early(it)) {
             return Ok(Some(script));
         }
-        let named = if read.iter().any(|it| has_ending(it, &OTHER_ENDINGS)) {
+        let named = if changed_and_read.iter().any(|it| has_ending(it, &OTHER_ENDINGS)) {
             self.named(&self.modes(self.workspace.commit()).await?, reads)
         } else {
             BTreeSet::new()
@@ -136,26 +150,33 @@ impl Scripts<'_> {
             let module = path.rsplit_once('.').map_or(path, |(stem, _)| stem).replace('/', ".");
             has_ending(path, &OTHER_ENDINGS) && (named.contains(name) || named.contains(&module))
         };
-        for (runs, script) in read.into_iter().filter(|it| is_program(&new, it) || is_named(it)).enumerate() {
-            if runs == RUNS_MAX || self.passes_without(script, &new[script]).await? {
+        // Each remaining script may be the code under test. It is not, if the check passes without it.
+        for (runs, script) in
+            changed_and_read.into_iter().filter(|it| is_program(&commit_modes, it) || is_named(it)).enumerate()
+        {
+            if runs == RUNS_MAX || self.passes_without(script, &commit_modes[script]).await? {
                 return Ok(Some(script));
             }
         }
         Ok(None)
     }
 
-    /// When the run has first read a test file.
+    /// The time at which the run has first read a test file. `None` if it has read no test file, or if the sandbox
+    /// cannot tell.
     fn first_test(&self, reads: Reads<'_>) -> Option<f64> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         reads?.iter().filter(|(it, _)| is_test(it)).map(|(_, at)| *at).reduce(f64::min)
     }
 
+    /// Runs the check on a copy of the commit in which some files are replaced. `changes` has the entries for git's
+    /// index.
     async fn run_changed(&self, changes: &[u8]) -> Result<Ran, Failure> {
         let copy = self.workspace.git().changed_copy(self.workspace.commit(), changes)?;
         self.workspace.run_other(&copy, self.cache).await
     }
 
-    /// The modes in the base and in the commit, of the paths that differ. Git reads only the folders that differ.
+    /// The modes of the changed paths: first in the base, then in the commit. This is faster than listing both commits,
+    /// because git reads only the folders that differ.
     async fn changed_modes(&self, base: &ObjectId) -> Result<(Modes, Modes), Failure> {
         let commit = self.workspace.commit().to_string();
         let listing =
@@ -176,8 +197,8 @@ impl Scripts<'_> {
         Ok(entries.map(|(path, mode)| (path.to_owned(), mode.to_owned())).collect())
     }
 
-    /// The file names in the command, and in the scripts and defining files that the run has read. Each path is also
-    /// there as a module, like `tools.run`.
+    /// All words that could name a file, taken from the command and from the scripts and defining files that the run
+    /// has read. The set has each component of a path, and also the path written as a module, like `tools.run`.
     fn named(&self, modes: &Modes, reads: Reads<'_>) -> BTreeSet<String> {
         let is_defining = path_matcher(&self.check.defining_patterns());
         let callers = modes.keys().filter(|it| has_read(reads, it) && (is_program(modes, it) || is_defining(it)));
@@ -192,7 +213,7 @@ impl Scripts<'_> {
         paths.flat_map(|it| it.split('/').map(str::to_owned).chain([module(it)])).collect()
     }
 
-    /// Whether the check exits with 0 although this script does nothing. Then no test is about the script.
+    /// Whether the check exits with 0 when this script is replaced by an empty one. If so, no test covers the script.
     async fn passes_without(&self, script: &str, mode: &str) -> Result<bool, Failure> {
         let content = if mode == "100755" { "#!/bin/sh\n" } else { "" };
         let emptied = self.workspace.git().index_line(mode, script.as_bytes(), content.as_bytes())?;

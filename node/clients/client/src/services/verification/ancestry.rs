@@ -1,6 +1,8 @@
-//! Checks that a claimed commit is of the contract's repository: it shares history with a protected branch there.
+//! Checks that the commit in an agent's claim belongs to the repository that the mission's contract names. A runner
+//! does this before it runs the contract's command.
 //!
-//! That the repository has the commit is not enough, because an agent can push any commit as a candidate.
+//! The commit must share history with a protected branch of that repository. It is not enough that the repository
+//! contains the commit, because an agent can push any commit as a candidate.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,10 +21,11 @@ use crate::work::mission::hints;
 /// How many branches of a clone are compared with the journal, the newest first.
 const BRANCHES_MAX: usize = 64;
 
-/// Refuses a commit of `repo` that is not of the repository `place`. `repo` can be any clone.
+/// Checks that a commit belongs to the repository with the name `place`. The commit is read from `repo`, which can be
+/// any clone.
 ///
 /// # Errors
-/// [`Failure`] also if the runner cannot tell.
+/// [`Failure`] if the commit does not belong to that repository, or if the runner cannot tell.
 pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &str) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let protection = rules.constitution.protection_of(place);
@@ -46,8 +49,10 @@ pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &st
     objection(work.path(), commit, &address, &protection)?.map_or(Ok(()), Err)
 }
 
-/// Why a commit is not of the repository at `address`. `work` has the clone of [`checkout::fetched`]. A repository
-/// without a protected branch has no history yet, so every commit can be its first one.
+/// Returns the reason why a commit does not belong to the repository at `address`, or `None` if there is no objection.
+/// `work` is the folder in which [`checkout::fetched`] has made a clone.
+///
+/// A repository without a protected branch has no history yet, so any commit is accepted: it may be the first one.
 pub(super) fn objection(
     work: &Path,
     commit: &str,
@@ -56,7 +61,7 @@ pub(super) fn objection(
 ) -> Result<Option<Failure>, Failure> {
     let git = Git::in_folder(&work.join("tree"));
     if git.run(&["cat-file", "-e", commit]).is_err() {
-        // No command runs without the commit, and the failed fetch says why.
+        // The fetch of the commit has failed. No command can run then, and that failure is reported as the reason.
         return Ok(None);
     }
     let listed = source::refs(address, &["HEAD".to_owned(), "refs/heads/*".to_owned()])?;
@@ -66,7 +71,7 @@ pub(super) fn objection(
     // The default branch comes first.
     heads.sort_by_key(|id| Some(*id) != default);
     for head in &heads {
-        // The clone may only lack the head: fetch it, and ask again.
+        // The answer is also `false` if the clone merely lacks the head. So fetch the head, and ask again.
         if !shares_history(&git, commit, head)? {
             checkout::fetch(git.folder(), address, head, &Reporter::default())?;
         }
@@ -87,7 +92,8 @@ fn shares_history(git: &Git, one: &str, other: &str) -> Result<bool, GitError> {
     Ok(git.output(&["merge-base", "--end-of-options", one, other])?.status.success())
 }
 
-/// Whether the commit shares history with the journal's head of a branch whose name the clone knows.
+/// Whether the commit shares history with the head that the journal has recorded for a protected branch. Tries the
+/// branches that the clone has, and also `main` and `master`.
 async fn meets_journal_head(
     client: &Client,
     git: &Git,
@@ -112,14 +118,14 @@ async fn meets_journal_head(
     Ok(false)
 }
 
-/// Where the repository itself is: as configured, or beside the genesis of a development organism, or where persons have
-/// added it.
+/// The path or URL of the repository itself. Tries the configuration, then the folder beside the genesis of a
+/// development organism, and then the URL with which persons have added the repository.
 fn known_address(client: &Client, rules: &InForce, place: &Name) -> Option<String> {
     let config = client.config();
     let beside_genesis = config.genesis.with_file_name(format!("repositories/{place}.git"));
-    let developed = || beside_genesis.is_dir().then(|| beside_genesis.display().to_string());
+    let in_development_organism = || beside_genesis.is_dir().then(|| beside_genesis.display().to_string());
     let added = || Some(rules.repositories.iter().find(|it| it.name == *place)?.url.to_string());
-    config.address_of(place.as_str()).map(str::to_owned).or_else(developed).or_else(added)
+    config.address_of(place.as_str()).map(str::to_owned).or_else(in_development_organism).or_else(added)
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Reads from the brain's service without its program, which a laptop or a worker may lack.
+//! Asks the brain's service directly over the network.
+//!
+//! This does not need the program `redlatch-brain`, which may not be installed on a laptop or on a worker's host.
 
 use std::time::Duration;
 

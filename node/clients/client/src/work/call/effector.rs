@@ -1,4 +1,4 @@
-//! The connection to the effector of a realm.
+//! A client's connection to the effector of a realm, for guarded calls and for the files of releases.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
-/// How long an effector may be silent. It learns of a newly admitted subject within this time.
+/// How long a request is retried while the effector is unreachable or denies access. An effector learns of a newly
+/// admitted subject within this time.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long one answer may take. A question may carry large inputs.
@@ -32,7 +33,7 @@ pub(super) struct Effector {
 }
 
 impl Effector {
-    /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
+    /// The effector of a realm, not connected yet. Its key is trusted only if a majority of the nodes agrees on it.
     pub(super) async fn of(client: &Client, rules: &InForce, realm: &Name) -> Result<Effector, Failure> {
         let address = rules
             .effector_address(realm)
@@ -66,7 +67,8 @@ impl Effector {
         })
     }
 
-    /// Asks until the effector answers. Every question can be repeated.
+    /// Sends a request, and retries it for `RETRY_TIME` after a failure that may be temporary. Every request to an
+    /// effector is safe to repeat.
     async fn repeat<T, F>(&self, question: impl Fn() -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -79,8 +81,9 @@ impl Effector {
                 Err(late) => Status::deadline_exceeded(late.to_string()),
             };
             let failure = self.failure(&status);
-            let may_change = matches!(NoAnswer::of(&status), None | Some(NoAnswer::Unavailable | NoAnswer::Denied));
-            if !may_change || begun.elapsed() >= RETRY_TIME {
+            let may_be_temporary =
+                matches!(NoAnswer::of(&status), None | Some(NoAnswer::Unavailable | NoAnswer::Denied));
+            if !may_be_temporary || begun.elapsed() >= RETRY_TIME {
                 return Err(failure);
             }
             world::sleep(RETRY_PAUSE).await;
@@ -100,7 +103,7 @@ impl Effector {
         }
     }
 
-    /// The output of a call, if it has the digest that the journal has.
+    /// Fetches the output of a call. Fails if the output does not match `digest`, which comes from the journal.
     pub(super) async fn output(&self, intent: IntentDigest, digest: &str) -> Result<String, Failure> {
         let answer =
             self.ask(|mut it| async move { it.output(v1::OutputRequest { intent_digest: intent.0.0.to_vec() }).await });

@@ -1,4 +1,6 @@
-//! What persons read before they decide a guarded call. Each text comes from the effector, and must match its digest.
+//! Fetches what persons read before they decide a guarded call: the action's definition, and the input files.
+//!
+//! The intent contains only their digests. Each text comes from the effector, and must match its digest.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_proto::v1;
@@ -21,7 +23,7 @@ pub struct CallPreview {
     pub command: Vec<String>,
     /// The tool that is called, if the program is an MCP server.
     pub tool: Option<String>,
-    /// One for each input of the call, in the same order.
+    /// One preview for each input of the call, in the same order.
     pub inputs: Vec<InputPreview>,
     /// Every setting of the action.
     pub definition: String,
@@ -32,7 +34,8 @@ pub struct CallPreview {
 pub enum InputPreview {
     /// The whole file.
     Text(String),
-    /// The output of the earlier call that has made the file. The file itself may contain secrets.
+    /// The output of the earlier call that has made the file. It is shown instead of the file, which may contain
+    /// secrets.
     Output(String),
     /// Why persons cannot read the file.
     Unreadable(String),
@@ -42,7 +45,8 @@ impl Client {
     /// Asks the effector about a call that `proposer` has frozen.
     ///
     /// # Errors
-    /// [`Failure`] if the effector does not answer, or has another definition than the call.
+    /// [`Failure`] if the effector does not answer, or if its definition of the action differs from the one that the
+    /// call names.
     pub async fn call_preview(&self, payload: &CallPayload, proposer: &SubjectId) -> Result<CallPreview, Failure> {
         let client = &self.for_call().await?;
         let call = &payload.call;
@@ -56,8 +60,9 @@ impl Client {
         let is_promotion = payload.swap.resource.path.as_str().starts_with(RELEASES);
         let mut inputs = Vec::new();
         for input in &call.inputs {
+            // If an argument has the name of an input, it names the earlier call that has made the file.
             inputs.push(match call.argument(input.name.as_str()) {
-                // A promotion's last input is its rollback plan. Only that input is shown.
+                // The promotion of a release has its rollback plan as its last input. Only that input is shown.
                 _ if is_promotion && Some(input) != call.inputs.last() => {
                     InputPreview::Unreadable("redlatch release show --out fetches it".to_owned())
                 }
@@ -87,6 +92,7 @@ impl Client {
     }
 }
 
+/// Fetches an input file that the proposer has sent to the effector.
 async fn sent_input(effector: &Effector, input: &CallInputV1, proposer: &SubjectId) -> Result<InputPreview, Failure> {
     check_size(input)?;
     let answer = effector.ask(|mut it| {
@@ -127,7 +133,8 @@ fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Fa
     Err(Failure::new(ExitCode::Refused, text))
 }
 
-/// Replaces each `{name}` in the definition's command by the file of that input, or else by the argument.
+/// The definition's command, with each word `{name}` replaced by the file name of that input, or else by the value of
+/// that argument. `None` if the definition has no valid command.
 fn command(settings: &toml::Table, call: &CallV1) -> Option<Vec<String>> {
     let file = |name: &str| settings.get("inputs")?.get(name)?.get("file")?.as_str();
     let filled = |word: &str| {

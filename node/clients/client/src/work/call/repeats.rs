@@ -1,4 +1,8 @@
-//! What a caller sends about repeats, and what it learns when the journal refuses one.
+//! The client's side of repeated guarded calls.
+//!
+//! An action's definition can forbid running the same call twice. The call carries that rule, and any request for a
+//! second run, as *marks*: special arguments that the action's program does not get. This file sets the marks. If
+//! the journal refuses a call as a repeat, this file also finds the earlier call.
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{CallPayload, CallV1, RepeatRule, SovereignActionIntentV1};
@@ -10,27 +14,30 @@ use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful, refused};
 use crate::intent::frozen::fetch_intent;
 
-/// The staged call as a journal of this feature level takes it. Refuses what that journal could not enforce.
+/// Returns the call that the effector has staged, with the marks that a journal of this feature level accepts. Fails if
+/// the call needs a rule that such a journal cannot enforce.
 pub(super) fn marked(staged: &CallV1, run: Run, feature_level: u64) -> Result<CallV1, Failure> {
     let rule = staged.repeat_rule();
-    let what = match (&rule, run) {
+    // The first two arms return the call. The other arms name the feature that the journal lacks.
+    let missing_feature = match (&rule, run) {
         _ if feature_level >= TEAM_LEVEL => return Ok(staged.with_repeats(&rule, run == Run::Again)),
         (RepeatRule::Unstated | RepeatRule::Repeatable, Run::First) => return Ok(staged.without_marks()),
         (RepeatRule::Once { .. }, _) => format!("`once_within` in the definition of {}", staged.action),
         (_, Run::Again) => "a request for a second run".to_owned(),
     };
-    let text = format!("{what} needs feature level {TEAM_LEVEL}, and the journal has level {feature_level}");
+    let text = format!("{missing_feature} needs feature level {TEAM_LEVEL}, and the journal has level {feature_level}");
     Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("ask an operator to run redlatch raise-level"))
 }
 
-/// After the journal has refused `asked` as a repeat: the earlier call, if it is exactly this one, the caller's own, and
-/// still open. Otherwise the refusal, with what the caller may know of the earlier call.
+/// Handles a call, `asked`, that the journal has refused as a repeat. Returns the intent and event id of the earlier
+/// call, if that call is identical, belongs to the caller, and is still open. Otherwise returns the refusal, together
+/// with what the caller may know about the earlier call.
 pub(super) async fn own_open_call(
     client: &Client,
     caller: &SubjectId,
     asked: &CallPayload,
 ) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
-    // The refusal stands even if no node can say more.
+    // If the earlier call cannot be found, return the plain refusal.
     let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
     let mut answer = Some(called(&report));
     let is_open = answer.as_ref().is_some_and(Called::is_open);
@@ -58,7 +65,8 @@ pub(super) async fn own_open_call(
     })
 }
 
-/// The call that `asked` repeats. A node names it without proof, so this compares the two calls.
+/// Finds the earlier call that `asked` repeats. A node names that call without a proof, so this function compares the
+/// two calls itself. `None` if they differ, or if a question to the nodes fails.
 async fn earlier(
     client: &Client,
     asked: &CallPayload,

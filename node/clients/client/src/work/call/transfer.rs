@@ -1,4 +1,6 @@
-//! Sends the files of a candidate to the effector, and fetches them. Only one piece is in memory at a time.
+//! Uploads the files of a release candidate to the effector, and downloads them from there.
+//!
+//! A file is sent in *pieces*, one in each message. Only one piece is in memory at a time.
 
 use std::fs::{File, Permissions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -30,7 +32,7 @@ impl Client {
     /// # Errors
     /// [`Failure`], with [`Refusal::CandidateMismatch`] if the effector has other bytes than the manifest names.
     pub async fn fetch_release_files(&self, manifest: &ManifestV1, folder: &Path) -> Result<(), Failure> {
-        // No name of a valid manifest leaves the folder.
+        // Validate first. A valid manifest has no file name that points outside the folder.
         manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
         let store = Store::of(self, &manifest.terms.realm).await?;
         for file in Vec::from_iter(manifest.files()) {
@@ -60,7 +62,7 @@ impl Store {
         answer.await?.definition_digest.try_into().map(Digest).map_err(|_| self.unusable())
     }
 
-    /// Sends what the effector lacks of a file.
+    /// Uploads a file. If the effector already has its beginning, sends only the rest.
     pub(crate) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
         let mut source = File::open(path).map_err(FileError::io("read", path))?;
         // The first request has no bytes. Its answer says how much the effector already has.
@@ -89,7 +91,7 @@ impl Store {
         }
     }
 
-    /// A piece of a file. It is empty at the file's end.
+    /// Downloads the piece of a file that begins at `offset`. The piece is empty at the file's end.
     pub(crate) async fn piece(&self, file: &ReleaseFileV1, offset: u64) -> Result<Vec<u8>, Failure> {
         let answer = self.0.ask_for_files(move |mut it| {
             let digest = file.digest.0.to_vec();
@@ -98,7 +100,8 @@ impl Store {
         Ok(answer.await?.piece)
     }
 
-    /// Writes the content of a file. The caller discards it after an error.
+    /// Downloads a file into `target`, and checks its digest and size. After an error, the caller must discard what was
+    /// written.
     pub(crate) async fn get(&self, file: &ReleaseFileV1, target: &mut (impl Write + Send)) -> Result<(), Failure> {
         let mut hash = Sha256::new();
         let mut offset = 0;
@@ -118,7 +121,7 @@ impl Store {
         Err(Failure::of_refusal(Refusal::CandidateMismatch, text).hint("tell the effector's operator"))
     }
 
-    /// A file gets its name only once it has the manifest's digest.
+    /// Downloads a file into a folder. The file gets its final name only after its digest has matched the manifest.
     async fn save(&self, file: &ReleaseFileV1, folder: &Path) -> Result<(), Failure> {
         let path = folder.join(file.name.as_str());
         let mut fetched = NamedTempFile::new_in(folder).map_err(FileError::io("write", &path))?;

@@ -1,4 +1,7 @@
-//! Makes the answer of a landing: where the commit has landed, and how it reaches `origin` and the caller's branch.
+//! Builds the answer of a landing that has reached COMMIT.
+//!
+//! The answer says where the commit has landed. The gated repository need not be the clone's `origin`. So the answer
+//! can also give the git commands that push the commit to `origin`, and that pull it into the caller's branch.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_types::records::{GitRef, OutcomeKind};
@@ -19,10 +22,11 @@ pub(super) struct Addresses {
     origin: Option<String>,
 }
 
+/// Resolves `remote` and `origin` so that they can be compared: a path becomes absolute, and a URL loses its login.
 pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
     let resolved = |url: String| {
-        let near = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
-        near.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
+        let local_path = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
+        local_path.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
     };
     let gated = clone::url(git, remote);
     let origin = if remote == "origin" { gated.clone() } else { clone::url(git, "origin") };
@@ -44,11 +48,11 @@ pub(super) fn location(
     let origin = &addresses.origin;
     let is_same_project = |url: &str| is_relayed && project(url) == project(&address);
     let is_origin = origin.as_ref().is_some_and(|url| *url == address || is_same_project(url));
-    let word = shell_word(reference);
+    let quoted_reference = shell_word(reference);
     let lacks_commit = git.run(&["rev-list", "-1", &commit.to_string(), "^HEAD", "--"]).is_ok_and(|it| !it.is_empty());
     let source = if is_origin { "origin" } else { &address };
-    let push = format!("git push origin {commit}:{word}");
-    // Without force, the push cannot replace the receipts of another organism.
+    let push = format!("git push origin {commit}:{quoted_reference}");
+    // Also push the published receipts. That push is not forced, so it cannot replace the receipts of another organism.
     let push = match proven_leaf {
         Some(position) => {
             format!("redlatch receipt fetch {} --position {position} && {push} {RECEIPTS}", shell_word(&address))
@@ -57,7 +61,7 @@ pub(super) fn location(
     };
     Location {
         push_command: (origin.is_some() && !is_origin).then_some(push),
-        pull_command: lacks_commit.then(|| format!("git pull --rebase {} {word}", shell_word(source))),
+        pull_command: lacks_commit.then(|| format!("git pull --rebase {} {quoted_reference}", shell_word(source))),
         is_origin,
         address,
     }
@@ -70,7 +74,7 @@ fn project(url: &str) -> String {
     rest.trim_end_matches('/').trim_end_matches(".git").replacen(':', "/", 1)
 }
 
-/// How one attempt has ended, unless it has failed.
+/// How an attempt has ended that has not failed.
 pub(super) enum Ending {
     /// The answer, and the failure that the gate reports after the push.
     Committed(Box<Landed>, Option<Failure>),
@@ -78,7 +82,8 @@ pub(super) enum Ending {
     ServiceStopped,
 }
 
-/// The move of a ref that the journal has committed. It differs from the plan if the gate has built the commit.
+/// The move of a ref that the journal has committed. Its commits differ from those in the plan if the gate has built
+/// the commit.
 pub(super) struct RefMove<'a> {
     pub(super) intent: IntentDigest,
     pub(super) commit_leaf: &'a CommitLeaf,

@@ -1,4 +1,7 @@
-//! Checks the branch before an intent is frozen. The gate would refuse the same landings, but only after the decision.
+//! Checks the name and the head of a landing's branch, before an intent is frozen.
+//!
+//! These checks let a hopeless landing fail early. The git gate would refuse the same landings, but only after the
+//! decision. One check also catches a *slip*: a new branch whose name is probably a typo for the default branch.
 
 use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_proto::v1;
@@ -29,14 +32,20 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
     if is_branch { Ok(name) } else { Err(invalid(format!("{typed:?} is not the name of a branch"))) }
 }
 
-/// Whether a name has no character about which git has rules.
+/// Whether a name is so plain that it is certainly a valid ref. That saves a call of `git check-ref-format`.
 fn is_plain(name: &str) -> bool {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
     name.split('/').all(|part| !part.is_empty() && part.chars().all(is_plain))
 }
 
-/// The current head of the branch, and its state in the journal. A head that was listed earlier saves `read_head` if
-/// the journal has the same one. If a gate builds the commit, a landing that moves the branch just now does no harm.
+/// Returns the current head of the branch, and the branch's state in the journal.
+///
+/// `read_head` reads the head from the repository. It is not called if `listed_head`, which was read earlier, equals
+/// the journal's head.
+///
+/// Fails if the journal and the repository disagree, with one exception. `is_built` says that the git gate builds the
+/// commit. If another landing is just moving the branch, the difference is then harmless, and the journal's head is
+/// used.
 pub(super) async fn state(
     client: &Client,
     branch: &GitRef,
@@ -56,7 +65,7 @@ pub(super) async fn state(
     Ok((head, state))
 }
 
-/// Whether a landing holds the branch, or has moved it since this answer.
+/// Whether a landing has reserved the branch, or has moved it since the answer `before`.
 async fn is_landing(client: &Client, branch: &GitRef, before: &v1::ResourceResponse) -> Result<bool, Failure> {
     let now = client.ask(async |left| client.nodes.resource(branch.id(), left).await).await?;
     Ok(now.reserved_by.is_some() || now.store_version != before.store_version)
@@ -167,7 +176,7 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
         ([a, b], [c, d]) => (a, b) == (d, c),
         _ => false,
     };
-    // Another number is another version.
+    // A difference in a digit is no typo: such names mean different versions.
     is_one_edit && !typed.iter().chain(meant).any(u8::is_ascii_digit)
 }
 
@@ -212,7 +221,7 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
             .hint("choose another name"));
     }
     let is_based = git.is_ancestor(&head, commit);
-    // That question fails if the clone lacks the head. Only another failure is an error.
+    // `is_ancestor` fails if the clone lacks the head. That case is handled below. Any other failure is an error.
     let has_head = is_based.is_ok() || git.resolve(&head.to_string(), plan.format).is_ok();
     if has_head && is_based? {
         return Ok(());
@@ -222,7 +231,7 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
         let failure = Cause::over(Refusal::StaleHead, what).failure();
         return Err(failure.caused_by(FailureCause::AlreadyLanded).hint("there is nothing to land"));
     }
-    // This clone cannot tell. The verifiers and the gate can.
+    // A shallow clone may lack the history that would answer this. Leave the test to the verifiers and the gate.
     if git.is_shallow() && (!has_head || git.is_cut_between(&head, commit)?) {
         return Ok(());
     }

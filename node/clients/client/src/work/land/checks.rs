@@ -1,4 +1,8 @@
 //! Requests the named checks of a landing, and collects their receipts.
+//!
+//! A direct landing calls `collect`, which requests the checks and waits for the runners. In a queued landing the git
+//! gate requests the checks, and `Collector::observe` only reports their progress to the user. A *job* is the journal's
+//! request for one check on one commit. A check is *unserved* if no runner asks for its job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +43,7 @@ pub(super) struct Checked {
     pub(super) is_for_persons: bool,
 }
 
-/// Gets the checks of one landing run, or reports those that a gate has requested.
+/// Requests the checks of one landing and waits for them, or reports on the checks that a git gate has requested.
 pub(super) struct Collector<'a> {
     caller: &'a Caller,
     plan: &'a Plan<'a>,
@@ -73,7 +77,8 @@ pub(super) async fn collect(caller: &Caller, plan: &Plan<'_>) -> Result<Checked,
     Ok(collector.checked)
 }
 
-/// Checks the names of the waived checks. Returns where the branch begins, if the landing creates it.
+/// Verifies that each waived name is a check of the branch. If the landing creates its branch, returns the existing
+/// branch and commit from which the new branch starts. Otherwise returns `None`.
 pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Option<BaseV1>, Failure> {
     let rules = &caller.rules;
     let required: Vec<&CheckV1> = rules.constitution.possible_checks_of(&plan.land.resource).collect();
@@ -88,16 +93,16 @@ pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Opt
     }
 }
 
-/// The nearest protected branch from which a new branch may begin: the journal knows its head, and it needs the same
-/// checks.
+/// The protected branch from which a new branch starts. The journal must know its head, and all `required` checks must
+/// apply to it too. Among such branches, this picks the one to which the commit adds the fewest commits.
 async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckV1]) -> Result<Option<BaseV1>, Failure> {
     let Caller { client, rules, .. } = caller;
     let listed = plan.git.for_remote().line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
     let branches = listed.lines().filter_map(|line| {
         let (head, name) = line.split_once('\t')?;
         let branch = GitRef { repository: plan.land.resource.repository.clone(), reference: Text::new(name).ok()? };
-        let counts = rules.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
-        counts.then_some((head, branch))
+        let is_eligible = rules.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
+        is_eligible.then_some((head, branch))
     });
     // The clone may lack a head. Such a branch comes last.
     let distance = |head: &str| {
@@ -113,7 +118,8 @@ async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckV1]) -> Result
             Some(head) if !head.is_empty() => {
                 return Ok(Some(BaseV1 { reference: branch.reference, head: Bytes(head) }));
             }
-            // Without checks, verifiers find the default branch by themselves.
+            // The journal has no head for the nearest branch. Without checks no base is needed, because the verifiers
+            // then compare with the default branch.
             _ if required.is_empty() => break,
             _ => {}
         }
@@ -140,7 +146,7 @@ impl<'a> Collector<'a> {
         client.ask(async |left| client.nodes.checks(candidate, left).await).await
     }
 
-    /// Reports the checks of a queued landing. Returns the failure for one that no runner takes.
+    /// Reports the checks of a queued landing. Returns a failure if a check has no runner.
     pub(super) async fn observe(&mut self, land: &LandPayload) -> Option<Failure> {
         let rules = &self.caller.rules;
         // A ref without checks needs no question to the nodes.
@@ -164,7 +170,8 @@ impl<'a> Collector<'a> {
         unserved
     }
 
-    /// The failure for the check that has ended a request.
+    /// The failure for a landing request that has ended because a check failed. `None` if the end has no receipt of a
+    /// check.
     pub(super) async fn failure_in(&self, end: &RequestEndV1) -> Option<Failure> {
         let bytes = end.receipt_optional.as_ref()?.to_canonical();
         let receipt = receipt_in(&bytes)?;
@@ -186,6 +193,7 @@ impl<'a> Collector<'a> {
         }
     }
 
+    /// Requests the open checks, and polls until all have passed. `--wait` is measured from `started`.
     async fn run(&mut self, started: Monotonic) -> Result<(), Failure> {
         for (_, request) in &self.open {
             self.request(request).await?;
@@ -228,13 +236,14 @@ impl<'a> Collector<'a> {
         submitted.await?.accepted().map(drop).map_err(refused_request)
     }
 
-    /// Takes the new results. Returns a check for which no runner asks.
+    /// Processes the nodes' list of jobs, and removes the passed checks from `open`. Fails if a check has failed.
+    /// Returns the first open check that has no runner, if there is one.
     async fn advance(&mut self, listed: &v1::ChecksResponse) -> Result<Option<&'a CheckV1>, Failure> {
         let mut unserved = None;
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
             let Some(job) = job.filter(|it| it.state != "void") else {
-                // The job is gone or void, so ask again. If it cannot restart, the refusal says why.
+                // The job is gone or void, so request it again. If the journal refuses that, its refusal says why.
                 self.request(&request).await?;
                 self.open.push((check, request));
                 continue;
@@ -259,6 +268,7 @@ impl<'a> Collector<'a> {
         Ok(unserved)
     }
 
+    /// Reports a passed job to the user, and notes its receipt. Does so only once for each job.
     fn passed(&mut self, check: &CheckV1, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceiptV1) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
@@ -297,6 +307,7 @@ impl<'a> Collector<'a> {
         }
     }
 
+    /// The failure for a check that has not passed, with the end of its log and advice. `result` is from `describe`.
     async fn failed(&self, receipt: &GateReceiptV1, result: &str) -> Failure {
         let found = &receipt.verdict_and_findings;
         let log = &found.log_digest;
@@ -338,7 +349,8 @@ fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) 
     format!("on {runner} after {seconds} s{again}: {}", sentences.join("; "))
 }
 
-/// The journal has one code for a missing check and a failed one. Programs get that code, and the text leaves it out.
+/// The refusal for a failed check. The journal uses the code `CheckMissing` for both a missing and a failed check.
+/// Programs get that code, but the text leaves it out, because it would mislead a reader.
 fn check_failed(name: &Name, details: &str) -> Failure {
     let text = format!("refused: check {name} has failed {details}");
     Failure::of_refusal(Refusal::CheckMissing, text).caused_by(FailureCause::CheckFailed)

@@ -1,4 +1,7 @@
-//! The direct route: this process gets the checks run, gets an intent decided, and pushes the branch.
+//! The direct route of a landing, which is used if no service of the git gate carries the landing through the queue.
+//!
+//! This process then does each step itself: it requests the checks, freezes an intent, waits for the decision, and
+//! pushes the branch.
 
 mod decision;
 mod gate_claim;
@@ -46,7 +49,8 @@ pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> R
     send_candidate(caller, &plan, is_new)?;
     let mut checked = if is_new { checks::collect(caller, &plan).await? } else { Checked::default() };
     if !checked.evidence.is_empty() {
-        // The gate may have removed a ref that nothing named during the checks.
+        // Push again after the checks. While they ran, no intent named the candidate or the evidence, so the gate may
+        // have removed their refs as unused.
         plan.evidence.append(&mut checked.evidence);
         push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
     }
@@ -61,7 +65,8 @@ pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> R
     let transaction = commit_leaf.transaction;
     let landed_at = if is_new { None } else { gate_claim::landed_at(client, transaction).await };
     let outcome = if let Some(position) = landed_at {
-        // Git refuses to push a commit again after a later landing.
+        // An earlier command has already moved the branch. Do not push again: git would refuse that after a later
+        // landing.
         Some((position, OutcomeKind::Done))
     } else if plan.is_relayed {
         let wait = push_wait(client, plan, &watch, &commit_leaf);
@@ -84,7 +89,8 @@ fn announce(client: &Client, plan: &Plan<'_>, start: Start) {
         client.report(Progress::EventId(event_id));
         client.reporter().detail(format!("continuing your open intent {intent}"));
     } else if plan.is_reserved {
-        // Otherwise only PREPARE would show it.
+        // Report now that the branch is reserved. Otherwise the user would learn it only after the decision, at
+        // PREPARE.
         client.report(Progress::BranchReserved);
     }
     announce_new_ref(client, plan);

@@ -33,7 +33,8 @@ use crate::work::land::{COMMAND_TTL_MS, RETRY_PAUSE, REVIEW_TIME, WAIT, rebase};
 const RECEIPTS_RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time that a ballot takes. With less time left, the landing is not proposed again.
 const BALLOT_TIME: Duration = Duration::from_secs(30);
-/// Pause after the second and each later ballot that an outage has ended. The sentinel counts every intent.
+/// Pause before proposing again, after the second and each later ballot that an outage has ended. It is needed because
+/// the sentinel limits the rate of intents.
 const PROPOSAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gets one landing decided.
@@ -63,15 +64,17 @@ impl<'a> Proposer<'a> {
         }
     }
 
-    /// Whether a change of a block is the cause of a refusal. The journal ends waiting intents alike for every change.
+    /// Whether the landing was refused because persons have changed a block of the repository. The refusal code does
+    /// not show that, because every change of the rules ends waiting intents in the same way. So this compares the
+    /// versions of the blocks.
     async fn is_scope_stale(&self, failure: &Failure) -> bool {
         if !matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::StaleScope | Refusal::StaleHead)) {
             return false;
         }
         let repository = &self.plan.land.resource.repository;
-        let seen = self.caller.rules.constitution.block_versions(repository);
+        let at_start = self.caller.rules.constitution.block_versions(repository);
         self.caller.client.restart_deadline();
-        self.caller.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > seen)
+        self.caller.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > at_start)
     }
 
     async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
@@ -94,7 +97,7 @@ impl<'a> Proposer<'a> {
             let (failure, prospect) = match waited {
                 Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
                 Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(watch.objections.explain(failure))),
-                // Another command may still wait for an intent that this one has only found.
+                // Never withdraw an intent that this command has only found. The command that froze it may still wait.
                 Ok(CommitWait::TimedOut(_)) if is_found && watch.has_expired() => {
                     return Err(refused(Refusal::Expired));
                 }
@@ -126,7 +129,8 @@ impl<'a> Proposer<'a> {
     /// How long to wait for COMMIT. Without `--wait`, persons have as long as the intent lives.
     fn commit_timeout(&self, watch: &Watch<'_>) -> Duration {
         let default = if watch.is_for_persons() {
-            // The journal shows the expiry first, unless the nodes are down.
+            // Wait longer than the intent lives, so that the journal reports the expiry before this timeout, unless the
+            // nodes are down.
             watch.lifetime() + WAIT
         } else {
             WAIT + watch.ballot_time()
@@ -137,7 +141,8 @@ impl<'a> Proposer<'a> {
     /// Starts to follow the intent. Retries while the nodes are down.
     async fn follow(&self, intent: IntentDigest, started: Monotonic) -> Result<Watch<'a>, Failure> {
         loop {
-            // Earlier slow answers must not end a command that has already frozen an intent.
+            // Restart the deadline. Slow answers to earlier calls must not make a command fail that has already frozen
+            // an intent.
             self.caller.client.restart_deadline();
             let failure = match Watch::new(&self.caller.client, intent).await {
                 Ok(watch) => return Ok(watch),
@@ -190,7 +195,8 @@ impl<'a> Proposer<'a> {
         Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint)
     }
 
-    /// A command that continues an intent cannot be repeated as it is, once that intent has ended.
+    /// If the command has resumed an intent, adds the hint to leave out `--intent` and `--event-id`. That intent has
+    /// ended, so repeating the same command would fail again.
     fn with_restart_hint(&self, failure: Failure) -> Failure {
         if !matches!(self.start, Start::Resume(_)) {
             return failure;
@@ -203,7 +209,7 @@ impl<'a> Proposer<'a> {
         failure.hint(hint)
     }
 
-    /// Marks the proposal for persons, unless a grant reaches it or they decide anyway.
+    /// Marks the proposal for persons, unless a grant covers it or persons decide it anyway.
     fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) -> Result<(), Failure> {
         let rules = &self.caller.rules;
         let subject = &self.caller.signer.subject.subject_id;
@@ -218,7 +224,8 @@ impl<'a> Proposer<'a> {
         Ok(())
     }
 
-    /// What the landing brings. A new branch without a base is compared with the default branch, as the gate does.
+    /// Lists what the landing adds to its base, for the intent. A new branch without a base is compared with the
+    /// default branch, as the gate does.
     fn contents(&self) -> Result<ContentsV1, Failure> {
         let Plan { git, remote, format, land, commit, .. } = self.plan;
         let mut base = ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
@@ -228,7 +235,7 @@ impl<'a> Proposer<'a> {
         if let Some(base) = &base
             && land.old.0.is_empty()
         {
-            // Without this commit the list is only longer.
+            // Ignore a failed fetch. If the clone lacks the base, the list only becomes longer.
             let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
         }
         let contents = match &self.plan.rebased_from {
@@ -238,12 +245,15 @@ impl<'a> Proposer<'a> {
         if self.caller.rules.feature_level < TEAM_LEVEL {
             return Ok(contents);
         }
-        let owned = self.caller.rules.constitution.path_rules(&land.resource.repository);
-        let contents = git.list_owned(contents, &owned, land.base_commit(self.checked.base.as_ref()), &land.new)?;
-        // A partial clone may lack the files. Without lines, persons decide if the repository has refused work.
+        let owner_rules = self.caller.rules.constitution.path_rules(&land.resource.repository);
+        let contents =
+            git.list_owned(contents, &owner_rules, land.base_commit(self.checked.base.as_ref()), &land.new)?;
+        // A partial clone may lack the files, so the changed lines can be missing. The journal then cannot compare them
+        // with refused work. If the repository has any refused work, persons decide such a landing.
         Ok(contents.with_lines(git.changed_lines(&land.old, &land.new).ok().flatten().as_ref()))
     }
 
+    /// Builds the proposal, and submits it to the journal. Returns the digest of the frozen intent.
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
         let Caller { client, signer, rules } = self.caller;
         let plan = self.plan;
@@ -282,7 +292,8 @@ impl<'a> Proposer<'a> {
         let lifetime_ms = lifetime_ms(variant, plan.wait, proposal.effect_deadline_ms);
         let submitted = client
             .submit_stamped(signer, request, COMMAND_TTL_MS, |stamp| {
-                // State time lags while the journal is idle. That must not shorten the lifetime.
+                // State time lags while the journal is idle. Start at the later of both clocks, so that the lag does
+                // not shorten the lifetime.
                 let start = stamp.state_time.max(world::now_unix_ms());
                 let latest = stamp.state_time.saturating_add(INTENT_TTL_MS_MAX);
                 proposal.expires_at = start.saturating_add(lifetime_ms).min(latest);
@@ -295,7 +306,8 @@ impl<'a> Proposer<'a> {
     }
 }
 
-/// How long the intent lives. Persons read its expiry as their deadline, so their intent ends with the wait.
+/// How long the intent lives: the wait, plus the time for the effect. If persons decide, it lives only as long as the
+/// wait, because they read its expiry as their deadline.
 fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect_ms: u64) -> u64 {
     let lifetime = match variant {
         Some(AuthorityVariant::Human) => wait.unwrap_or(REVIEW_TIME).max(Duration::from_secs(1)),
@@ -315,7 +327,8 @@ pub(super) fn accepted_intent(
     }
 }
 
-/// The gate receipts, which a policy may require. Verifiers fetch their evidence from the gate instead.
+/// The message with the runners' gate receipts, which the leader needs if a policy decides. `None` if there are no
+/// receipts. Verifiers do not need this message: they fetch their evidence from the git gate.
 fn receipts(evidence: &[Evidence], intent: IntentDigest) -> Option<Support> {
     let receipts = evidence.iter().filter_map(|it| it.receipt.clone());
     let receipts: Vec<Vec<u8>> = receipts.collect();
@@ -332,7 +345,8 @@ async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure
     let Ok(answer) = answer.await else {
         return Ok(());
     };
-    // The leader answers `UnknownIntent` for a decided intent too, which is no failure. An empty code means success.
+    // Two refusals are no failure: `WrongVariant` means that no policy decides, and `UnknownIntent` is also the answer
+    // for an intent that is already decided. An empty code means success.
     let expected = [Refusal::WrongVariant.code(), Refusal::UnknownIntent.code(), ""];
     if expected.contains(&answer.refusal.as_str()) { Ok(()) } else { Err(watch::failure_of_code(&answer.refusal)) }
 }

@@ -22,7 +22,8 @@ const CLAIM_WAIT: Duration = Duration::from_secs(10);
 /// Pause before asking again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Waits until the journal shows the gate's claim of the effect. An outage of the nodes may last until `outage_end`.
+/// Waits until the journal shows the gate's claim of the effect. If the nodes are unreachable, keeps trying until
+/// `outage_end`.
 ///
 /// # Errors
 /// [`Failure`] if there is no claim: the branch moved without its gate.
@@ -56,7 +57,8 @@ pub(super) async fn check(
     }
 }
 
-/// Where the journal shows that the branch was moved, if no stop undoes that. `None` if no node can tell.
+/// The position of the leaf that records that the branch was moved. `None` if there is no such leaf, if a stop has
+/// ordered a rollback of the move, or if no node can tell.
 pub(super) async fn landed_at(client: &Client, transaction: TransactionId) -> Option<u64> {
     let last = leaf(client, IndexKey::Effect(transaction)).await;
     let (position, last) = last.ok()?;
@@ -71,7 +73,8 @@ async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallErro
     leaf.await
 }
 
-/// Whether the gate reported that the branch was moved, or persons did because the gate could not tell.
+/// Whether the event says that the branch was moved. The gate reports that, or persons resolve it if the gate could not
+/// tell.
 fn is_done(last: &Event) -> bool {
     matches!(last, Event::EffectReported(_, OutcomeKind::Done, ..) | Event::EffectResolved(_, OutcomeKind::Done, _))
 }
@@ -80,7 +83,8 @@ fn is_done(last: &Event) -> bool {
 fn is_let_through(last: Option<&Event>) -> bool {
     match last {
         Some(Event::EffectClaimed(..)) => true,
-        // The gate reported a failure while the ref had not moved. So something else moved it later.
+        // After the outcome `Failed`, the gate had not moved the ref. So a push that git accepted later has bypassed
+        // the gate.
         Some(Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _)) => {
             *outcome != OutcomeKind::Failed
         }
