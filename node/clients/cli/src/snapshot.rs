@@ -1,4 +1,8 @@
-//! `redlatch snapshot`.
+//! `redlatch snapshot`: saves, verifies and lists backups of the journal. A backup is a folder with the journal's
+//! leaves and a signed head.
+//!
+//! The client library does the work, and this file prints the answers. `journal export` and `journal verify` also use
+//! `save` and `verify`.
 
 use std::path::{Path, PathBuf};
 
@@ -37,8 +41,8 @@ pub(crate) enum SnapshotCommand {
 pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
     match command {
         SnapshotCommand::Save { folder, node, read_only } => {
-            let of_all_nodes = if *read_only { Source::CheckedHead } else { Source::Checkpoint };
-            let source = node.as_deref().map_or(of_all_nodes, Source::Node);
+            let default_source = if *read_only { Source::CheckedHead } else { Source::Checkpoint };
+            let source = node.as_deref().map_or(default_source, Source::Node);
             save(folder, source, common).await
         }
         SnapshotCommand::Verify { folder } => verify(folder, |_| None, common),
@@ -46,6 +50,7 @@ pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
     }
 }
 
+/// Saves the journal to `folder`, up to the head that `source` selects, and prints a summary.
 pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> Done {
     let request = Save::new(folder, source)?;
     let (answer, head) = common.client("operator")?.save(request).await?;
@@ -59,10 +64,13 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
     })
 }
 
-/// Checks a saved journal. `judge` can fail one whose leaves are good.
-pub(crate) fn verify(folder: &Path, judge: fn(&VerifiedJournal) -> Option<Failure>, common: &Common) -> Done {
+/// Verifies a saved journal, and prints a summary.
+///
+/// If all leaves are valid, `extra_check` can still fail the command by returning a failure. `journal verify` uses this
+/// to fail on a false measurement of a runner.
+pub(crate) fn verify(folder: &Path, extra_check: fn(&VerifiedJournal) -> Option<Failure>, common: &Common) -> Done {
     let (answer, head) = snapshot::verify(folder, &output::reporter())?;
-    common.print_result(Unsuccessful::unless(judge(&answer), answer), |answer| {
+    common.print_result(Unsuccessful::unless(extra_check(&answer), answer), |answer| {
         let mut lines = vec![
             ("journal", answer.origin.clone()),
             ("leaves", format!("{}, each follows from the leaves before it", answer.leaves)),
@@ -78,11 +86,11 @@ pub(crate) fn verify(folder: &Path, judge: fn(&VerifiedJournal) -> Option<Failur
 }
 
 fn list_text(answer: &ListedJournals) -> String {
-    let text = |it: &Option<String>| it.clone().unwrap_or_default();
+    let or_empty = |it: &Option<String>| it.clone().unwrap_or_default();
     let row = |it: &ListedJournal| {
         let [leaves, history] = [it.leaves, it.history].map(|number| number.as_ref().map(ToString::to_string));
-        let [signed_at, problem] = [&it.signed_at, &it.problem].map(text);
-        vec![it.name.clone(), text(&leaves), text(&history), signed_at, problem]
+        let [signed_at, problem] = [&it.signed_at, &it.problem].map(or_empty);
+        vec![it.name.clone(), or_empty(&leaves), or_empty(&history), signed_at, problem]
     };
     let rows: Vec<Vec<String>> = answer.journals.iter().map(row).collect();
     output::table(&["FOLDER", "LEAVES", "HISTORY", "SIGNED AT", "PROBLEM"], &rows)

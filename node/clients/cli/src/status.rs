@@ -1,4 +1,8 @@
-//! `redlatch status`.
+//! `redlatch status`: prints the state of the organism, once or every second.
+//!
+//! The client library collects the facts, and this file lays them out. The text begins with three sections: `can land`,
+//! `waiting` and `stops`. Details about nodes and other parties follow only with `--verbose`, or if something is wrong.
+//! Warnings come last.
 
 use std::io::{IsTerminal, stdout};
 use std::time::Duration;
@@ -20,8 +24,8 @@ const EXIT_STOPPED: u8 = 2;
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Moves the cursor to the top, and clears the screen.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
-/// The commands that the answers name.
-const COMMANDS: &[&str] = &["approve", "decline", "intent", "mission", "propose", "queue", "red"];
+/// The commands that the text may suggest. If the user has passed `--dir`, the suggestions repeat that option.
+const SUGGESTED_COMMANDS: &[&str] = &["approve", "decline", "intent", "mission", "propose", "queue", "red"];
 
 #[derive(Args)]
 pub(crate) struct StatusArguments {
@@ -48,7 +52,8 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
     })
 }
 
-/// Shows one answer after the other, until the reader is gone. On a terminal each one replaces the previous one.
+/// Prints the status again and again, until the reader closes the output. On a terminal, each status replaces the
+/// previous status.
 async fn watch(client: &Client, common: &Common) -> Done {
     loop {
         let (report, text) = fetch(client, common).await?;
@@ -63,7 +68,8 @@ async fn watch(client: &Client, common: &Common) -> Done {
     }
 }
 
-/// The status, and its text for people. JSON needs no text, and so no further calls.
+/// Returns the status, and its text for people. For JSON output the text is empty, which saves the further calls to the
+/// nodes that the text needs.
 async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Failure> {
     if common.output == Format::Json {
         return Ok((client.status().await?, String::new()));
@@ -73,18 +79,19 @@ async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Fai
     Ok((overview.status, text))
 }
 
-/// The three answers, the details if they matter, and the warnings.
+/// The whole text: the three opening sections, then the details if they matter, then the warnings.
 fn text(overview: &Overview, common: &Common) -> String {
     let report = &overview.status;
     let lists = labelled("waiting", &overview.waiting) + &labelled("stops", &overview.stops);
-    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, COMMANDS);
+    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, SUGGESTED_COMMANDS);
+    // After `redlatch dev` has ended, the details would add nothing to the opening sections.
     if overview.has_dev_ended && !common.verbose {
         return text;
     }
     if common.verbose || needs_details(report) {
         text += &format!("\n{}\n{}\n{}", summary(report), nodes_table(&report.nodes), pins_text(&report.parties));
     } else {
-        text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind(report))]);
+        text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind_suffix(report))]);
         let meaning = if report.state == State::Green { ": the services work, and nothing is stopped" } else { "" };
         text += &labelled("state", &[format!("{}{meaning}", report.state.word())]);
         text += &verifiers_text(&report.verifiers);
@@ -93,27 +100,29 @@ fn text(overview: &Overview, common: &Common) -> String {
     text + &warnings(report, common.verbose)
 }
 
-/// The stops in force and their way out, for the top of `red show`.
+/// Describes the stops in force and how to end them. `red show` prints this text first.
 pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
     let mut lines = client.overview().await.map_or_else(|_| vec!["unknown".to_owned()], |it| it.stops);
+    // Drop the line that recommends `red show`, because the user is running that command.
     lines.retain(|it| it != Overview::STOP_DETAILS);
-    common.repeat_dir_in(&labelled("stops", &lines), COMMANDS)
+    common.repeat_dir_in(&labelled("stops", &lines), SUGGESTED_COMMANDS)
 }
 
-/// Puts the label beside the first line.
+/// Indents the lines, and puts `label` to the left of the first line.
 fn labelled(label: &str, lines: &[String]) -> String {
     let labels = std::iter::once(label).chain(std::iter::repeat(""));
     String::from_iter(labels.zip(lines).map(|(label, line)| format!("{label:<12}{line}\n")))
 }
 
-/// Whether anything is wrong apart from a stop, which its answer explains.
+/// Whether anything other than a stop is wrong. A stop needs no details, because the section `stops` explains it.
 fn needs_details(report: &Status) -> bool {
     report.problems.iter().any(|it| it.effect != Effect::Stopped)
         || report.nodes.iter().any(|it| it.unreachable.is_some() || !notes(it).is_empty())
         || report.parties.iter().any(|it| it.as_pinned == Some(false))
 }
 
-fn kind(report: &Status) -> &'static str {
+/// The suffix for the organism's name. Empty for a production organism on separate servers.
+fn kind_suffix(report: &Status) -> &'static str {
     if report.development {
         " (development)"
     } else if report.one_server {
@@ -123,13 +132,15 @@ fn kind(report: &Status) -> &'static str {
     }
 }
 
+/// The last lines of the text: unlisted builds, drift, repositories without a named check, and hints.
 fn warnings(report: &Status, is_verbose: bool) -> String {
     let mut text = String::new();
-    for it in &report.unlisted_builds {
-        let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
-        let list = if matches!(it.role.as_str(), "node" | "verifier") { it.role.as_str() } else { "service" };
+    for party in &report.unlisted_builds {
+        let [role, name, build] = [&party.role, &party.name, &party.build_id].map(|it| escape::value(it));
+        // The roster has three lists of builds: for nodes, for verifiers and for services.
+        let list = if matches!(party.role.as_str(), "node" | "verifier") { party.role.as_str() } else { "service" };
         let remedy = format!("if you have installed it, run redlatch propose builds --{list} {build}");
-        let finding = if it.is_certain {
+        let finding = if party.is_certain {
             format!("UNLISTED BUILD on {role} {name}")
         } else {
             format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list")
@@ -153,7 +164,7 @@ fn warnings(report: &Status, is_verbose: bool) -> String {
     if is_verbose {
         text.extend(report.protections.iter().map(|it| format!("{}\n", escape::line(it))));
     }
-    // The first answer already has each outage.
+    // Skip a hint that only repeats a problem, because the section `can land` already lists each outage.
     let is_outage = |line: &str| report.problems.iter().any(|it| line == format!("{}. {}", it.text, it.next));
     for hint in report.hints.iter().filter(|it| !is_outage(it)) {
         let start = if hint.starts_with("WARNING") { "" } else { "hint: " };
@@ -169,12 +180,14 @@ fn summary(report: &Status) -> String {
         Some(act) => format!("{}, begun by act {act} of the root", report.history),
     };
     let mut pairs = vec![
-        ("organism", format!("{} {}{}", report.organism_name, report.organism, kind(report))),
+        ("organism", format!("{} {}{}", report.organism_name, report.organism, kind_suffix(report))),
         ("state", report.state.word().to_owned()),
         ("history", history),
     ];
     pairs.extend(journal_lines(report));
-    pairs.extend(report.shared_servers.iter().map(|(host, all)| ("server", format!("{host} runs {}", all.join(", ")))));
+    pairs.extend(
+        report.shared_servers.iter().map(|(host, names)| ("server", format!("{host} runs {}", names.join(", ")))),
+    );
     if let Some(age) = report.backup_age_ms {
         pairs.push(("backup", format!("{} h ago", age.0 / HOUR_MS)));
     }
@@ -182,7 +195,7 @@ fn summary(report: &Status) -> String {
         pairs.push(("backup", format!("{} h ago, says {}", age.0 / HOUR_MS, escape::value(party))));
     }
     let mut text = output::lines(&pairs);
-    // The first answer already has each outage.
+    // Skip the outages, because the section `can land` already lists them.
     let problems = report.problems.iter();
     for it in problems.filter(|it| it.effect != Effect::Unavailable) {
         let line = escape::line(&it.text);
@@ -198,7 +211,8 @@ fn summary(report: &Status) -> String {
     text + &verifiers_text(&report.verifiers) + &certificates_text(&report.certificates)
 }
 
-/// What only a node that has applied the genesis can tell.
+/// The labelled lines about the journal's state, such as the mode and the epochs. Only a node that has applied the
+/// genesis knows this state. If no such node answers, a single line says why the mode is unknown.
 fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
     if report.mode.is_empty() {
         let why = if report.nodes.iter().all(|it| it.unreachable.is_some()) {
@@ -210,6 +224,7 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
     }
     let mode = format!("{} at epoch {}", report.mode, report.autonomy_epoch);
     let key = match (report.quorum_key_epoch.0, report.history.0) {
+        // Key epoch 0 means that there is no key. A history above 0 means that the journal was recovered.
         (0, 0) => "none yet".to_owned(),
         (0, _) => "none yet: the verifiers make one".to_owned(),
         (epoch, _) => format!("epoch {epoch}"),
@@ -225,6 +240,7 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
     vec![("mode", mode), ("quorum key", key), ("rules", rules), ("live", live), ("stop path", stop_path_words(report))]
 }
 
+/// Says when a test last showed that a stop would arrive, and whether that test is recent enough.
 fn stop_path_words(report: &Status) -> String {
     let age = report.stop_path_age_ms.map(|age| age.0 / 1_000);
     match (age, report.stop_path_proven) {
@@ -259,7 +275,7 @@ fn nodes_table(nodes: &[Node]) -> String {
 fn row(node: &Node) -> Vec<String> {
     if let Some(why) = &node.unreachable {
         let (role, note) = if node.is_quarantined() {
-            // The reason is among the problems.
+            // The list of problems already gives the reason for the quarantine.
             (node.role.as_str(), format!("check its disk, then run redlatch node rejoin {}", node.name))
         } else {
             ("unreachable", why.clone())
@@ -316,7 +332,8 @@ fn notes(node: &Node) -> Vec<String> {
     notes
 }
 
-/// The first digits of the state digest, and its number of leaves. Only digests of the same size can be compared.
+/// The first digits of a node's state digest, and the number of leaves that the digest covers. The digests of two nodes
+/// can be compared only if they cover the same number of leaves.
 fn state(node: &Node) -> String {
     match node.state_digest.get(..8) {
         Some(digest) => format!("{digest} at {}", node.state_digest_size),
@@ -324,7 +341,7 @@ fn state(node: &Node) -> String {
     }
 }
 
-/// A table with one row for each party.
+/// A table that says whether the sentinel and the actuator run what the roster pins for them.
 fn pins_text(parties: &[Pinned]) -> String {
     let short = |digest: Option<&String>| {
         let digest = digest.and_then(|it| it.get(..12));

@@ -1,4 +1,7 @@
-//! `redlatch trust-policy`.
+//! `redlatch trust-policy`: updates the trust policy, the file that says whose signatures a journal receipt needs.
+//!
+//! A user runs this command after the roster has changed. The client library does the work, and this file prints the
+//! answer.
 
 use std::path::PathBuf;
 
@@ -30,12 +33,13 @@ fn text(answer: &PolicyUpdated) -> String {
         [] => "-".to_owned(),
         names => names.join(" "),
     };
-    let state = if answer.changed { "updated" } else { "current" };
+    let file_label = if answer.changed { "updated" } else { "current" };
     let mut pairs = vec![
-        (state, answer.policy.clone()),
+        (file_label, answer.policy.clone()),
         ("roster", answer.roster_epoch.to_string()),
         ("nodes", answer.nodes.clone()),
     ];
+    // The history is 0 until the first recovery, and is not shown until then.
     if answer.history.0 > 0 {
         pairs.insert(1, ("history", answer.history.to_string()));
     }

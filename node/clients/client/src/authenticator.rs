@@ -1,7 +1,9 @@
-//! A person's authenticator in a file. Only development organisms accept it (`attestation_class` software).
+//! A software authenticator: a file that takes the place of a person's passkey, so that the person can approve and
+//! decline in a terminal. Only development organisms accept it (`attestation_class` software).
 //!
-//! Like a hardware authenticator, it has a counter. The counter is written to disk before an answer leaves the process.
-//! So a copy of the file can be detected: its counter does not rise.
+//! An *answer* is the authenticator's signature of a challenge from the journal. As with a hardware authenticator, each
+//! answer carries a rising counter. The counter is written to disk before the answer leaves the process. So a copy of
+//! the file can be detected, because it repeats a counter that the original has already used.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -40,7 +42,8 @@ struct AuthenticatorFile {
     counter: u32,
 }
 
-/// The command with which a person decides: `in_terminal` in a development organism, and the console elsewhere.
+/// Returns the command to suggest to a person who must decide: `in_terminal` in a development organism, and `redlatch
+/// console` in a production organism.
 pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> String {
     match kind {
         OrganismKind::Development => in_terminal,
@@ -48,7 +51,7 @@ pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> Str
     }
 }
 
-/// The failure of a command that needs an authenticator, if the configuration names none.
+/// The failure of a command that needs an authenticator, if no authenticator is configured.
 pub(crate) fn missing(kind: OrganismKind) -> Failure {
     let text = "`authenticator` is not set in the configuration";
     Failure::usage(text).hint(match kind {
@@ -61,12 +64,13 @@ pub(crate) fn missing(kind: OrganismKind) -> Failure {
 pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<HumanKeyV1, Failure> {
     let mut credential_id = vec![0; CREDENTIAL_ID_LEN];
     rng.fill_bytes(&mut credential_id);
-    // Almost every 256-bit value is a valid P-256 scalar. Draw again if this one is not.
+    // Almost every 256-bit value is a valid P-256 scalar. Generate another value in the rare other case.
     let (secret, authenticator) = loop {
         let mut secret = Zeroizing::new([0; 32]);
         rng.fill_bytes(&mut *secret);
-        if let Ok(made) = SoftAuthenticator::es256(&secret, credential_id.clone(), 0) {
-            break (secret, made);
+        let counter = 0;
+        if let Ok(authenticator) = SoftAuthenticator::es256(&secret, credential_id.clone(), counter) {
+            break (secret, authenticator);
         }
     };
     let stored = AuthenticatorFile {
@@ -76,38 +80,40 @@ pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<
         counter: 0,
     };
     file::create_file(file, to_toml(&stored)?.as_bytes(), Access::Private)?;
-    authenticator.enrolled(person, 0).map_err(|error| broken(file, &error))
+    let created_at = 0;
+    authenticator.enrolled(person, created_at).map_err(|error| invalid_file(file, &error))
 }
 
 /// The owner of the authenticator, and its credential id.
 pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
     let stored = read(file)?;
-    let id = hex::decode(&stored.credential_id).map_err(|error| broken(file, &error))?;
-    let person = stored.person.parse().map_err(|error| broken(file, &error))?;
+    let id = hex::decode(&stored.credential_id).map_err(|error| invalid_file(file, &error))?;
+    let person = stored.person.parse().map_err(|error| invalid_file(file, &error))?;
     Ok((person, id))
 }
 
-/// Signs a challenge as if for a page of `origin`. Writes the new counter to disk first.
+/// Signs a challenge as a browser would for a page at `origin`, with the relying party `rp_id`. Writes the new counter
+/// to disk before it returns the signature.
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written. Then there is no signature.
 pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest) -> Result<SoftAssertion, Failure> {
     let _lock = AuthenticatorLock::acquire(file)?;
     let mut stored = read(file)?;
-    let bad = |error: &dyn std::fmt::Display| broken(file, error);
-    let id = hex::decode(&stored.credential_id).map_err(|error| bad(&error))?;
+    let invalid = |error: &dyn std::fmt::Display| invalid_file(file, error);
+    let id = hex::decode(&stored.credential_id).map_err(|error| invalid(&error))?;
     let mut secret = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(&stored.secret, &mut *secret).map_err(|error| bad(&error))?;
-    let made = SoftAuthenticator::es256(&secret, id, stored.counter);
-    let mut authenticator = made.map_err(|error| bad(&error))?;
+    hex::decode_to_slice(&stored.secret, &mut *secret).map_err(|error| invalid(&error))?;
+    let loaded = SoftAuthenticator::es256(&secret, id, stored.counter);
+    let mut authenticator = loaded.map_err(|error| invalid(&error))?;
     let answer = authenticator.assert(rp_id, origin, challenge);
     stored.counter = authenticator.counter();
     file::replace_file(file, to_toml(&stored)?.as_bytes(), Access::Private)?;
     Ok(answer)
 }
 
-/// A lock on the authenticator. Two answers at the same time would have the same counter, and the second would look
-/// like the answer of a copy.
+/// An exclusive lock on the authenticator, held until this value is dropped. Without it, two simultaneous answers would
+/// have the same counter, and the second answer would seem to come from a copy of the file.
 struct AuthenticatorLock {
     _lock: File,
 }
@@ -134,20 +140,21 @@ impl AuthenticatorLock {
 
 fn read(file: &Path) -> Result<AuthenticatorFile, Failure> {
     let bytes = file::read_private(file)?;
-    let text = std::str::from_utf8(&bytes).map_err(|error| broken(file, &error))?;
-    toml::from_str(text).map_err(|error| broken(file, &error))
+    let text = std::str::from_utf8(&bytes).map_err(|error| invalid_file(file, &error))?;
+    toml::from_str(text).map_err(|error| invalid_file(file, &error))
 }
 
 fn to_toml(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
     toml::to_string(stored).map(Zeroizing::new).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 
-fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
+fn invalid_file(file: &Path, error: &dyn std::fmt::Display) -> Failure {
     let text = format!("{} is not an authenticator file: {error}", file.display());
     Failure::usage(text).hint("redlatch dev creates one for each person of a new organism")
 }
 
-/// Creates an authenticator in a new file, and writes its public record beside it. It must be enrolled before it counts.
+/// Creates an authenticator in a new file, and writes its public record beside it. The journal accepts the
+/// authenticator only after that record is enrolled.
 pub fn create_with_record(out: &Path, person: SubjectId) -> Result<CreatedAuthenticator, Failure> {
     if Destination::of(out)?.file().is_none() {
         let text = format!("{} is not a regular file", out.display());

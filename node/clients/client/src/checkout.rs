@@ -1,11 +1,13 @@
-//! Checks out one commit into a new clone, so that every file has exactly the bytes in the commit.
+//! Checks out one commit into a new clone, so that every file has exactly the bytes in the commit. Runners, workers and
+//! reviewers do this before they run a command. `source` is always the path or URL of the repository to fetch from.
 //!
-//! Attributes in a commit can make git change files on checkout: line endings, encodings, keywords, filters. These are
-//! turned off here. Afterwards every file is compared with the commit, because file systems can also change names and
-//! links.
+//! Attributes in a commit can make git *convert* files on checkout: line endings, encodings, keywords, filters. The
+//! conversions are turned off here. Afterwards every file is compared with the commit, because file systems can also
+//! change names and links.
 //!
-//! Builds and agents then get what `git clone` gives. Git's own conversions start no program, and the clone defines no
-//! filter. So an attribute never starts a program on this host.
+//! For builds and agents, a second step applies the conversions, so that they get the same files as from `git clone`.
+//! Git's own conversions start no program, and the clone defines no filter. So an attribute never starts a program on
+//! this host.
 
 #[cfg(test)]
 mod clone_tests;
@@ -39,7 +41,7 @@ use crate::progress::Reporter;
 const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
 /// Most bytes of Git LFS content that a worker or reviewer downloads for one commit.
 const AGENT_LFS_BYTES_MAX: u64 = 16 << 30;
-/// The options of every fetch. The source follows.
+/// The options of every fetch. The next argument must be the source.
 const FETCH_OPTIONS: [&str; 5] =
     ["-q", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head", "--end-of-options"];
 /// How many differing files are named in an error.
@@ -53,15 +55,17 @@ const SUBMODULE_MODE: &[u8] = b"160000";
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Content {
     is_link: bool,
-    /// Blob id of the content. `None` for a crafted SHA-1 collision.
+    /// Blob id of the content. `None` if the content is crafted to cause a SHA-1 collision.
     id: Option<Vec<u8>>,
 }
 
 /// Files by path.
 type Files = BTreeMap<Vec<u8>, Content>;
 
-/// Fetches a commit from `source` into a new clone below `work`. Git checks the received objects, and the commit is
-/// hashed here again. With a `history`, only what that lacks is fetched.
+/// Fetches a commit from `source` into a new clone in `work/tree`, and returns the clone. Checks out no files.
+///
+/// Git checks the received objects, and this function hashes the commit again. `history` is a local copy of the default
+/// branch. If it is given, only the objects that the copy lacks are fetched.
 pub(crate) fn fetched(
     work: &Path,
     source: &str,
@@ -80,6 +84,7 @@ pub(crate) fn fetched(
         Some(history) => history.seed_and_fetch(&git, fetch)?,
         None => fetch()?,
     }
+    // Reading the commit also checks its hash.
     git.commit(id, format)?;
     Ok(git)
 }
@@ -92,7 +97,8 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
     let name = id.to_string();
     without_conversion(git, || git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &name]))?;
     let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &name])?;
-    let checked_out = found(git.folder(), format, |_| true).map_err(|error| failed("read the checkout", &error))?;
+    let every_path = |_: &[u8]| true;
+    let checked_out = found(git.folder(), format, every_path).map_err(|error| failed("read the checkout", &error))?;
     match difference(&committed(&listed)?, &checked_out) {
         None => Ok(()),
         Some(difference) => {
@@ -106,7 +112,7 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
 /// Checks out a fetched commit as a clone does: with the conversions of its attributes, and the content of Git LFS.
 ///
 /// # Errors
-/// As from [`check_out`], and if `source` does not give the content.
+/// The errors of [`check_out`], and a failure if `source` does not provide the Git LFS content.
 pub(crate) fn check_out_for_build(git: &Git, source: &str, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
     check_out(git, id, format)?;
     let content = LfsFiles::of(git, &id.to_string())?.download(source)?;
@@ -114,24 +120,25 @@ pub(crate) fn check_out_for_build(git: &Git, source: &str, id: &ObjectId, format
     Ok(content.write_files()?)
 }
 
-/// Gives a checkout the files of a commit or tree, for a program that edits them with git and `git-lfs`. No file changes
-/// unless all content is available.
+/// Changes a checkout to the files of a commit or tree, for a program that edits them with git and `git-lfs`. Downloads
+/// all Git LFS content first, so no file changes if a download fails.
 ///
 /// # Errors
-/// [`Failure`] with git's reason, or if `source` does not give the content of Git LFS.
+/// [`Failure`] with git's reason, or if `source` does not provide the Git LFS content.
 pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(), Failure> {
     let content = LfsFiles::of(git, revision)?.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?;
     content.keep()?;
     convert(git, revision)?;
     content.write_files()?;
-    // A new index ignores no file, and has forgotten the sizes of the pointers.
+    // Rebuild the index. `write_files` has told git to ignore changes to the Git LFS files, and the old index still has
+    // the sizes of their pointers.
     Ok(git.run(&["read-tree", revision]).map(drop)?)
 }
 
 /// Stores in a clone the Git LFS content that `commit` adds to `base`.
 ///
 /// # Errors
-/// [`lfs::LfsError`] if `source` does not give the content.
+/// [`lfs::LfsError`] if `source` does not provide the content.
 pub(crate) fn keep_added_lfs(git: &Git, source: &str, base: &str, commit: &str) -> Result<(), lfs::LfsError> {
     let added = LfsFiles::of(git, commit)?.not_in(base)?;
     added.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?.keep()
@@ -140,13 +147,14 @@ pub(crate) fn keep_added_lfs(git: &Git, source: &str, base: &str, commit: &str) 
 /// Changes a checkout to a commit or tree, and applies its attributes to all files.
 pub(crate) fn convert(git: &Git, revision: &str) -> Result<(), GitError> {
     if has_attributes(&git.run(&["ls-tree", "-r", "-z", "--full-tree", revision])?) {
-        // Git writes a file again only if the index has forgotten its times.
+        // Git skips a file whose times match the index. Rebuild the index without times, so that git writes and
+        // converts every file.
         git.run(&["read-tree", "HEAD"])?;
     }
     git.run(&["read-tree", "--reset", "-u", revision]).map(drop)
 }
 
-/// Whether the output of `ls-tree -r -z` has a file with attributes.
+/// Whether the output of `ls-tree -r -z` lists a `.gitattributes` file.
 fn has_attributes(listed: &[u8]) -> bool {
     listed.split(|byte| *byte == 0).any(|it| it.ends_with(b".gitattributes"))
 }
@@ -167,8 +175,10 @@ pub(crate) fn remove(work: &Path, reporter: &Reporter) {
     }
 }
 
-/// Prepares calls from a git directory to `source`, and makes a path absolute. The calls run in the caller's folder, because
-/// relative paths in the caller's git settings start there.
+/// Returns a `Git` with which the git directory `directory` can call `source`, and the address to use for `source`. If
+/// `source` is a local path, that address is the absolute path.
+///
+/// The calls run in the caller's folder, because relative paths in the caller's git settings start there.
 fn connected(directory: &Path, source: &str) -> (Git, String) {
     let git = Git::in_folder(Path::new(".")).with("GIT_DIR", directory).for_remote();
     if let Ok(folder) = Path::new(source).canonicalize() {
@@ -178,13 +188,14 @@ fn connected(directory: &Path, source: &str) -> (Git, String) {
     (settings.fold(git, |git, (name, value)| git.with(name, value)), source.to_owned())
 }
 
-/// Fetches a commit, or what a refspec names.
+/// Fetches from `source` into the clone in the folder `tree`. `id` is a commit id or a refspec.
 pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Reporter) -> Result<(), Failure> {
-    let folder = Path::new(source).canonicalize().ok();
+    let source_folder = Path::new(source).canonicalize().ok();
     let (git, source) = connected(&tree.join(".git"), source);
     let id_text = id.to_string();
     let fetched = git.success(&checked_fetch(&[&FETCH_OPTIONS[..], &[&source, &id_text]].concat()));
-    let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
+    // If the source is a local clone with an incomplete history, this is the git command that fetches the rest.
+    let completing_command = || Git::in_folder(source_folder.as_deref()?).completing_command();
     match fetched {
         Ok(output) => {
             let messages = String::from_utf8_lossy(&output.stderr);
@@ -212,7 +223,8 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
     }
 }
 
-/// Checks out with conversions turned off. The attributes in the commit apply again when the command runs.
+/// Calls `write`, which checks out files, while git's conversions are turned off. Afterwards the attributes in the
+/// commit apply again.
 fn without_conversion(git: &Git, write: impl FnOnce() -> Result<Vec<u8>, GitError>) -> Result<(), Failure> {
     let folder = git.folder().join(".git/info");
     let attributes = folder.join("attributes");
@@ -229,7 +241,7 @@ fn committed(listed: &[u8]) -> Result<Files, GitError> {
     files.ok_or(GitError::Unreadable("ls-tree"))
 }
 
-/// Parses an entry of `ls-tree`: mode, kind and id, then a tab and the path.
+/// Parses an entry of `ls-tree` into path and content. An entry has mode, kind and id, then a tab and the path.
 fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
     let tab = entry.iter().position(|byte| *byte == b'\t')?;
     let head = entry.get(..tab)?;
@@ -283,16 +295,16 @@ fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
         Some((path, how))
     });
     let added = checked_out.keys().filter(|path| !committed.contains_key(*path));
-    let all: Vec<String> = missing_or_changed
+    let differences: Vec<String> = missing_or_changed
         .chain(added.map(|path| (path, "is not in the commit")))
         .map(|(path, how)| {
             let path = OsStr::from_bytes(path).to_string_lossy();
             format!("{} {how}", escape::value(&path))
         })
         .collect();
-    let more = all.len().saturating_sub(NAMED_MAX);
-    let named = all.get(..all.len() - more)?.join(", ");
-    match (all.len(), more) {
+    let more = differences.len().saturating_sub(NAMED_MAX);
+    let named = differences.get(..differences.len() - more)?.join(", ");
+    match (differences.len(), more) {
         (0, _) => None,
         (_, 0) => Some(named),
         _ => Some(format!("{named}, and {more} more files")),

@@ -1,4 +1,8 @@
-//! Shows the named checks of a commit, and reads their logs.
+//! Lists the named checks of a commit, and reads their logs, for `check show`, `check log` and `land`.
+//!
+//! A *try* is one run of a check. The leader lists the tries with the runners' receipts. A receipt has only the digest
+//! of its log. The log itself is in the gated repository: first under a ref of its own, and later in an *archive*, a
+//! commit that holds many logs.
 
 pub(crate) mod cause;
 
@@ -22,22 +26,24 @@ use crate::progress::Reporter;
 
 /// How many lines of a log a failure shows.
 const END_LINES: usize = 30;
-/// How many characters of each line.
+/// How many characters of each of these lines a failure shows.
 const LINE_CHARS_MAX: usize = 300;
-/// How long git may take to print a log that it has.
+/// How long git may take to print a log that is already fetched.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The refs of the commits into which `gate watch` moves logs.
+/// Prefix of the refs of the archives: the commits into which `gate watch` moves logs.
 pub const LOG_ARCHIVES: &str = "refs/redlatch/logs/";
 
 /// Which commit's checks to look at.
 #[derive(Clone, Debug)]
 pub struct CheckedCommit {
-    /// Its full id, or a name in `source`.
+    /// The commit's full id, or a name that the clone in `source` can resolve.
     pub commit: String,
-    /// The repository's name in grants. Not needed if the clone tells it, or if the subject may use only one.
+    /// The repository's name in grants. Not needed if the clone's remote identifies the repository, or if the subject
+    /// may use only one repository.
     pub repository: Option<Name>,
-    /// Path or URL of the gated repository. If empty, the configuration or the remote of `source` says it.
+    /// Path or URL of the gated repository. If empty, the address comes from the configuration, or from the remote of
+    /// `source`.
     pub repo: String,
     /// A clone, or any folder.
     pub source: PathBuf,
@@ -55,13 +61,14 @@ impl Client {
 
         let name = Remote::name(&signer, &in_force, &git, of.repository.as_ref(), &of.repo)?;
         let (commit, _) = source::commit(&of.commit, &of.source.to_string_lossy(), &Reporter::default())
-            // A short id, or a branch such as `a1`, does no harm where nothing is signed.
+            // `source::commit` refuses a short id, and a branch such as `a1` that looks like a short id. Accept both
+            // here, because this call signs nothing.
             .or_else(|failure| git.named_commit(&of.commit).ok().ok_or(failure))?;
         let candidate = candidate_digest(&name, &Bytes(commit.bytes().to_vec()));
         let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await?;
 
         let mut tries: Vec<CheckTry> = Vec::new();
-        let mut add = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
+        let mut add_try = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
             let plain = receipt.iter().flat_map(result_findings).map(str::to_owned);
             let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
             tries.push(CheckTry {
@@ -75,11 +82,11 @@ impl Client {
         };
         for result in listed.results {
             if let Some(it) = receipt_in(&result.receipt) {
-                add(it.gate_id.to_string(), it.verdict_and_findings.verdict.to_string(), result.runner, Some(it));
+                add_try(it.gate_id.to_string(), it.verdict_and_findings.verdict.to_string(), result.runner, Some(it));
             }
         }
         for job in listed.jobs.into_iter().filter(|it| matches!(it.state.as_str(), "waiting" | "running")) {
-            add(job.name, job.state, job.runner, None);
+            add_try(job.name, job.state, job.runner, None);
         }
         Ok(CommitChecks { repository: name.to_string(), commit: commit.to_string(), tries, is_cut: listed.is_cut })
     }
@@ -90,30 +97,35 @@ impl Client {
     /// # Errors
     /// As [`Client::checks`].
     pub async fn latest_checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
-        let own = self.checks(of).await?;
+        let named = self.checks(of).await?;
         let client = self.for_call().await?;
         let size = client.signed_status().await?.record().tree_size;
+        // Find the latest check job that was requested for the named commit, or runs on it. Take the commit that it
+        // runs on.
         let checked = client.search_back(size, |event| {
             let Event::CheckRequested(job, _) = event else { return None };
             let land = &job.request.land;
             let mut commits = job.requested_optional.iter().map(|it| &it.head).chain([&land.new]);
-            let is_own = commits.any(|it| hex::encode(&it.0) == own.commit);
-            (is_own && land.resource.repository.as_str() == own.repository).then(|| hex::encode(&land.new.0))
+            let is_for_named_commit = commits.any(|it| hex::encode(&it.0) == named.commit);
+            (is_for_named_commit && land.resource.repository.as_str() == named.repository)
+                .then(|| hex::encode(&land.new.0))
         });
-        let Some(commit) = checked.await.filter(|it| *it != own.commit) else { return Ok(own) };
+        let Some(commit) = checked.await.filter(|it| *it != named.commit) else { return Ok(named) };
         self.reporter().notice(format!("the queue has checked this change as commit {commit}"));
         self.checks(&CheckedCommit { commit, ..of.clone() }).await
     }
 
-    /// The log with this digest, or else that of the commit's last failed try, or else of its last try.
+    /// Fetches the log with this digest. Without a digest, fetches the log of the commit's last failed try, or of its
+    /// last try if no try has failed.
     ///
     /// # Errors
-    /// [`Failure`] if there is no such log, or if its bytes do not have its digest.
+    /// [`Failure`] if there is no such log, or if the log's bytes do not match the digest.
     pub async fn check_log(&self, of: &CheckedCommit, digest: Option<Digest>) -> Result<CheckLog, Failure> {
         let digest = match digest {
             Some(digest) => digest,
             None => {
                 let tries = self.latest_checks(of).await?.tries;
+                // For each try that has ended: whether it has failed, and the digest of its log.
                 let ended =
                     tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
                 // Among equal keys, `max_by_key` returns the last.
@@ -132,7 +144,8 @@ impl Client {
     }
 }
 
-/// The receipt in the bytes of an envelope, if its signature holds.
+/// Decodes a runner's receipt from the bytes of an envelope. `None` if the bytes are malformed, or the signature is
+/// invalid.
 pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
     let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
     Some(signed.record().clone())
@@ -140,43 +153,48 @@ pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
 
 /// What a runner has found, without the [reasons for persons](reasons_for_persons).
 pub(crate) fn result_findings(receipt: &GateReceiptV1) -> impl Iterator<Item = &str> {
+    // A finding about a redefined check always ends with the same text.
     let redefinition_end = LandingNote::redefining_finding("");
     receipt.plain_findings().filter(move |it| !it.ends_with(redefinition_end.as_str()))
 }
 
-/// Why persons decide a landing with this receipt, if its check has passed.
+/// The reasons in this receipt why persons must decide the landing, even if the check has passed: the commit redefines
+/// the check, or weakens its tests.
 pub(crate) fn reasons_for_persons(receipt: &GateReceiptV1) -> impl Iterator<Item = LandingNote> {
     let redefinition = receipt.redefinition().filter(|_| receipt.check_optional.is_some());
     redefinition.into_iter().chain(receipt.weakenings())
 }
 
-/// The ref of the archive for this log. The log's file in that commit is named by the digest.
+/// The ref of the archive for the log with this digest. The first byte of the digest selects the archive, and the whole
+/// digest is the name of the log's file in it.
 pub fn log_archive(digest: &Digest) -> String {
     format!("{LOG_ARCHIVES}{:02x}", digest.0[0])
 }
 
-/// Fetches a log from a gated repository, and checks it against its digest. `git` knows the names of remotes.
+/// Fetches a log from a gated repository, and checks it against its digest. `git` is the caller's clone, which resolves
+/// `address` if that is the name of a remote.
 pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
     let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
     let missing = || unusable("is not in the repository").hint("redlatch check show lists the logs of a commit");
-    let own_ref = format!("{LOGS}{digest}");
+    let log_ref = format!("{LOGS}{digest}");
     let archive = log_archive(digest);
-    let list = ["ls-remote", "--end-of-options", address, &own_ref, &archive];
+    let list = ["ls-remote", "--end-of-options", address, &log_ref, &archive];
     let refs = listed_refs(&git.for_remote().run(&list)?);
-    let (id, path) = match refs.get(&own_ref) {
+    // The log's own ref points directly at a blob. In an archive, `path` selects the log's file in the commit.
+    let (id, path) = match refs.get(&log_ref) {
         Some(blob) => (blob, String::new()),
         None => (refs.get(&archive).ok_or_else(missing)?, format!(":{digest}")),
     };
     let (id, format) = ObjectId::of_bytes(id).ok_or_else(missing)?;
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let own = Git::init(folder.path(), format)?;
+    let scratch_clone = Git::init(folder.path(), format)?;
     let url = clone::url(git, address);
     let local_path = git.folder().join(&url);
     let url = if Path::exists(&local_path) { local_path.to_string_lossy().into_owned() } else { url };
     checkout::fetch(folder.path(), &url, &id, &Reporter::default())?;
     let name = format!("{id}{path}");
-    own.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;
-    let (bytes, _) = own.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await?;
+    scratch_clone.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;
+    let (bytes, _) = scratch_clone.run_limited(&["cat-file", "blob", &name], LOG_BYTES_MAX + 1, READ_TIMEOUT).await?;
     if Digest::of(&bytes) == *digest {
         Ok(bytes)
     } else {

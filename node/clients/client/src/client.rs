@@ -1,4 +1,8 @@
 //! The client of one subject: its keys, its connections to the nodes, and its signed commands.
+//!
+//! A *call* is one operation of this library, such as a landing. A call begins with `for_call`, which returns a clone
+//! of the client with the whole *deadline*: the total time that the call may wait for nodes. To *follow* the roster is
+//! to fetch its changes from the nodes, and to verify them one by one from the genesis.
 
 mod leaves;
 pub mod request;
@@ -37,7 +41,7 @@ use request::Request;
 
 pub use signer::Signer;
 
-/// Timeout for following roster changes. After it the command continues with the roster it knows.
+/// Timeout for following roster changes. After this time, the command continues with the known roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a client trusts that the roster has not changed. A later call follows the changes first.
@@ -46,7 +50,7 @@ const ROSTER_AGE_MAX: Duration = Duration::from_secs(10);
 /// How long the nodes may take before a call reports that it waits.
 const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
-/// The deadline of a call, unless the caller sets another one.
+/// The default deadline of a call.
 pub const DEADLINE: Duration = Duration::from_secs(15);
 
 /// How long the first call waits for a `redlatch dev` that is starting, and has not locked its folder yet.
@@ -58,7 +62,7 @@ const DEV_ENDED_DEADLINE: Duration = Duration::from_millis(200);
 /// How often a command is signed and sent at most, if the journal refuses it as expired.
 const STAMPS_MAX: usize = 3;
 
-/// The longest time limit of a command: no intent lives longer. A clock cannot add every number of seconds.
+/// The longest time limit of a command. No intent lives longer, and a huge limit would overflow a clock.
 pub(crate) const TIME_LIMIT_MAX: Duration = Duration::from_millis(INTENT_TTL_MS_MAX);
 
 /// The time limit for a number of seconds that the user gives.
@@ -81,21 +85,21 @@ pub struct Client {
     /// The newest roster that any clone has proven.
     followed: Arc<Mutex<Option<Followed>>>,
     reporter: Reporter,
-    /// The channel that proposals name.
+    /// The interface, such as the command line, that proposals record as their source.
     ingress: Ingress,
     /// Total time that the nodes may take for all answers.
     deadline: Duration,
     /// Set by [`Client::without_waiting_for_ended_dev`], until any clone sees that the organism runs.
     dev_has_ended: Arc<AtomicBool>,
-    /// Time that they have taken so far, in microseconds.
+    /// The part of the deadline that is used up, in microseconds.
     spent: AtomicU64,
     /// Other digests that an earlier attempt of a request may have stored.
     older_digests: Vec<Digest>,
-    /// This call's request, once the journal may have it.
+    /// This call's request. `None` until the journal may have received it.
     sent: Mutex<Option<SentRequest>>,
 }
 
-/// A request that the journal may have. A failure names its event id.
+/// A request that the journal may have received. If the call fails, the failure reports this event id.
 #[derive(Clone, Copy)]
 struct SentRequest {
     event_id: EventId,
@@ -103,7 +107,7 @@ struct SentRequest {
     is_repeat: bool,
 }
 
-/// The rosters that a client has proven, and when it has asked.
+/// The rosters that a client has proven, the connections to their nodes, and when the client last asked for changes.
 #[derive(Clone)]
 struct Followed {
     at: Monotonic,
@@ -241,6 +245,7 @@ impl Client {
         self.with_rosters_within(Duration::ZERO).await.map(drop)
     }
 
+    /// A clone with the newest rosters. Asks the nodes for changes, unless a clone has asked within `age_max`.
     async fn with_rosters_within(&self, age_max: Duration) -> Result<Client, Failure> {
         let mut client = self.clone();
         let followed = locked(&self.followed).clone();
@@ -256,13 +261,13 @@ impl Client {
         }
         match client.follow().await {
             Err(failure) if failure.code == ExitCode::Error => return Err(failure),
-            // The call itself reports unreachable nodes.
+            // Ignore unreachable nodes here, because the call itself will report them.
             Ok(()) | Err(_) => client.share_rosters(),
         }
         Ok(client)
     }
 
-    /// Lets later calls begin with this call's rosters, unless another call has proven newer ones.
+    /// Lets later calls begin with this call's rosters, unless another call has proven newer rosters.
     fn share_rosters(&self) {
         let mut followed = locked(&self.followed);
         let links = |rosters: &RosterChain| rosters.links().len();
@@ -300,8 +305,8 @@ impl Client {
         self.deadline().saturating_sub(spent)
     }
 
-    /// Resets the used time to zero. Long-running commands call this, and steps that must not fail because earlier
-    /// answers were slow.
+    /// Makes the whole deadline available again. Long-running commands call this. So do steps that must not fail just
+    /// because earlier answers were slow.
     pub fn restart_deadline(&self) {
         self.spent.store(0, Ordering::Relaxed);
     }
@@ -352,12 +357,13 @@ impl Client {
         &self.rosters
     }
 
-    /// The organism, and the number of its journal's history. A restored journal begins a new one.
+    /// Identifies the journal as `ORGANISM/HISTORY`. A recovery begins a history with a new number.
     pub fn journal(&self) -> String {
         format!("{}/{}", self.rosters.origin().organism, self.history())
     }
 
-    /// The history of the journal after the newest proven act of the root. Nodes in an earlier one are not asked.
+    /// The number of the journal's history, according to the newest proven act of the root. The client ignores nodes
+    /// that are still in an earlier history.
     pub fn history(&self) -> u64 {
         self.rosters.origin().history
     }
@@ -403,7 +409,8 @@ impl Client {
         self.link("sentinel", Role::Sentinel, name, &self.config.sentinel)
     }
 
-    /// Whether this is a client that calls verifiers, and knows where they are.
+    /// Whether this client can call the verifiers. It can if their addresses are configured, or if it is an operator
+    /// and the roster has the addresses of all verifiers.
     pub(crate) fn has_verifiers(&self) -> bool {
         if !self.config.verifiers.is_empty() {
             return true;
@@ -425,7 +432,7 @@ impl Client {
     /// Checks that the actuator does not hold anything that covers `intent`.
     ///
     /// # Errors
-    /// [`Failure`] if the actuator holds it, does not permit it `within` this time, or is not configured.
+    /// [`Failure`] if the actuator blocks the intent, does not permit it `within` this time, or is not configured.
     pub(crate) async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), Failure> {
         let line = HoldLine::new(&self.dialer, self.rosters.roster(), &self.config.actuator)
             .map_err(|what| Failure::usage(format!("`actuator`: {what}")))?;
@@ -441,6 +448,7 @@ impl Client {
         self.link("actuator", Role::Actuator, name, &self.config.actuator)
     }
 
+    /// A link to a party, not connected yet. `key` is the configuration key of `address`, for the error message.
     pub(crate) fn link(&self, key: &str, role: Role, name: &str, address: &str) -> Result<Link, Failure> {
         if address.is_empty() {
             let text = format!("`{key}` is not set in the configuration");
@@ -459,9 +467,9 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no node has this name.
     pub fn node(&self, name: &str) -> Result<Nodes, Failure> {
-        let one = self.nodes.members().find(|member| member.name == name);
-        let one = one.ok_or_else(|| Failure::usage(format!("no node is named {name}")))?;
-        Ok(Nodes::new(&self.dialer, std::slice::from_ref(one))?)
+        let member = self.nodes.members().find(|member| member.name == name);
+        let member = member.ok_or_else(|| Failure::usage(format!("no node is named {name}")))?;
+        Ok(Nodes::new(&self.dialer, std::slice::from_ref(member))?)
     }
 
     /// The voters of the newest proven roster. Each must have an address: a voter left out could be the only one that
@@ -470,9 +478,9 @@ impl Client {
     /// # Errors
     /// [`Failure`] that names the first voter without an address.
     pub fn voters(&self) -> Result<Vec<(NodeId, &str)>, Failure> {
-        let named = |node: &'_ RosterNode| self.nodes.members().any(|it| it.name == node.name.as_str());
+        let has_address = |node: &'_ RosterNode| self.nodes.members().any(|it| it.name == node.name.as_str());
         let roster = self.rosters.roster();
-        match roster.voters().find(|node| !named(node)) {
+        match roster.voters().find(|node| !has_address(node)) {
             None => Ok(roster.voters().map(|node| (node.node_id, node.name.as_str())).collect()),
             Some(node) => Err(Failure::usage(format!("`nodes.{}` is not set; every voter must be asked", node.name))),
         }
@@ -493,7 +501,7 @@ impl Client {
         Ok(Nodes::new(&self.dialer, &[member])?)
     }
 
-    /// The service of every node that begins the journal, not connected yet.
+    /// A link to each node's founding service, through which a new journal is started. The links are not connected yet.
     ///
     /// # Errors
     /// [`Failure`] if an address cannot be used.
@@ -514,12 +522,14 @@ impl Client {
         Ok(keys::load_key(&self.config.signing_key)?)
     }
 
-    /// The subject with the configured key. Needs no node if the genesis enrols it, but takes its current scopes from one.
+    /// Finds the subject with the configured key, in the genesis if possible. A subject of the genesis is found even if
+    /// no node answers. If a node does answer, the subject gets its current scopes.
     ///
     /// # Errors
     /// [`Failure`] if the key or the subject does not exist, or if no node answers about a later enrolment.
     pub(crate) async fn signer_by_genesis(&self) -> Result<Signer, Failure> {
         let mut signer = match self.signer_among(&self.genesis.subjects) {
+            // The genesis does not enrol this key, so look for a later enrolment.
             Err(failure) if failure.code == ExitCode::Refused => return Ok(self.signer().await?.0),
             found => found?,
         };
@@ -553,7 +563,7 @@ impl Client {
 
     /// Fetches the current rules and parties from any node. They are not proven.
     pub async fn in_force(&self) -> Result<InForce, Failure> {
-        let governance = self.ask(async |left| self.nodes.governance(left).await);
+        let governance = self.ask(async |time_left| self.nodes.governance(time_left).await);
         InForce::read(&governance.await?)
     }
 
@@ -571,7 +581,7 @@ impl Client {
     /// Fetches a fresh signed status from any node of the current history.
     pub async fn signed_status(&self) -> Result<Signed<StatusV1>, CallError> {
         let history = self.history();
-        self.ask(async |left| self.nodes.fetch_status_since(history, random(), left).await).await
+        self.ask(async |time_left| self.nodes.fetch_status_since(history, random(), time_left).await).await
     }
 
     /// Fetches the state time, and returns issue and expiry times for commands that are valid for `ttl_ms`.
@@ -581,7 +591,8 @@ impl Client {
         Ok(Stamp { scope: *status.scope(), state_time, expires_at: state_time.saturating_add(ttl_ms) })
     }
 
-    /// Submits a command that the journal answers the same way each time, and retries until there is an answer.
+    /// Submits a command, and retries until there is an answer. Use this only for a command that is safe to repeat,
+    /// because the journal gives the same answer each time.
     ///
     /// # Errors
     /// [`Failure`]. A refusal by the journal is not an error here.
@@ -594,12 +605,14 @@ impl Client {
     }
 
     async fn send(&self, bytes: &[u8], retry: &Retry) -> Result<Submitted, CallError> {
-        let submit = async |left| self.nodes.submit(bytes, retry, left, Duration::ZERO).await;
+        let receipt_wait = Duration::ZERO;
+        let submit = async |time_left| self.nodes.submit(bytes, retry, time_left, receipt_wait).await;
         self.ask(submit).await
     }
 
     /// Submits the command that `command` builds for a stamp. An idle cluster's state time stands still, so a new
-    /// command can already be expired. The refused attempt moves state time on, and the command is signed again.
+    /// command can already be expired. The refused attempt advances state time, so the command is then built again with
+    /// a new stamp.
     ///
     /// # Errors
     /// [`Failure`]. A refusal by the journal is not an error here.
@@ -616,7 +629,7 @@ impl Client {
         if request.is_new {
             self.report(Progress::EventId(event));
         }
-        let mut stamps = 1;
+        let mut attempt = 1;
         loop {
             let stamp = self.stamp(ttl_ms).await?;
             let bytes = command(&stamp);
@@ -626,15 +639,15 @@ impl Client {
             }
             let submitted = submitted.map_err(|error| with_repeat_hint(&error, &repeat))?;
             let expired = submitted.reply == Reply::Refused(Refusal::Expired);
-            if !expired || stamps == STAMPS_MAX {
+            if !expired || attempt == STAMPS_MAX {
                 return Ok(submitted);
             }
-            stamps += 1;
+            attempt += 1;
         }
     }
 }
 
-/// The failure for a missing answer. If the command may have been applied, `repeat` says how to find out.
+/// Converts a missing answer into a failure. If the command may have been applied, `repeat` becomes the hint.
 fn with_repeat_hint(error: &CallError, repeat: &str) -> Failure {
     let failure = Failure::from(error.failure());
     match error {

@@ -1,4 +1,7 @@
-//! Finds the gated repository and its branch from the clone in which a command runs.
+//! Finds the gated repository and its branch from the clone in which a command runs, so that the user need not name
+//! them. A repository is *gated* if a git gate protects it.
+//!
+//! A local branch *follows* its upstream: the remote branch from which `git pull` takes commits.
 
 use redlatch_types::Name;
 
@@ -16,8 +19,10 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
-    /// Completes what the caller has named. The address is the configured one, or else the remote of the current branch,
-    /// or else `origin`, or else the one that persons have added.
+    /// Determines the repository's name and address, as far as the caller has not given them.
+    ///
+    /// If `address` is empty, these are tried in order: the configured address, the remote of the current branch,
+    /// `origin`, and the URL with which persons have added the repository to the organism.
     ///
     /// # Errors
     /// [`Failure`] if there is no such repository, or more than one.
@@ -39,7 +44,8 @@ impl Remote {
         Ok(Remote { name, address })
     }
 
-    /// Like [`Remote::find`], for the name alone.
+    /// Like [`Remote::find`], for the name alone. Without a given name, takes the subject's only repository. If the
+    /// subject may use several, takes the repository that matches the address or the clone's remote.
     pub(crate) fn name(
         signer: &Signer,
         in_force: &InForce,
@@ -64,8 +70,9 @@ impl Remote {
 
 /// The remote of the current branch, or else `origin`. `None` if the clone has neither.
 pub(crate) fn remote_of(git: &Git) -> Option<String> {
-    // Git shows an upstream only if its remote is configured.
+    // Git shows an upstream only if its remote is configured. The remote "." is the clone itself.
     let followed = upstream(git, "remotename").filter(|it| it != ".");
+    // Git returns the name of an unknown remote unchanged.
     followed.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
 }
 
@@ -85,8 +92,8 @@ pub(crate) fn without_login(address: &str) -> String {
     format!("{scheme}://{}", &rest[host_at..])
 }
 
-/// The protected branch that the current one follows, or else the default branch of the repository. Returns its name,
-/// and its head if it has one.
+/// Finds the protected branch that the current branch follows, or else the default branch of the repository.
+/// `is_target` says which branches are protected. Returns the branch's name, and its head commit if it has a commit.
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or has no default branch.
@@ -103,7 +110,7 @@ pub(crate) fn followed_ref(git: &Git) -> Option<String> {
     upstream(git, "remoteref")
 }
 
-/// Like [`branch`], if the caller knows which protected branch the current one follows.
+/// Like [`branch`], if the caller knows which protected branch the current branch follows.
 pub(crate) fn branch_or_default(
     git: &Git,
     address: &str,
@@ -111,9 +118,9 @@ pub(crate) fn branch_or_default(
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
     let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
     let listed = git.for_remote().line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
-    // The clone may follow a branch that only another remote has.
     let mut heads = listed_refs(listed.as_bytes());
     let default = default_in(&listed);
+    // Use the followed branch only if this repository has it. The clone may follow a branch of another remote.
     let followed = followed.and_then(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
     let found = followed.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
     found.ok_or_else(|| {

@@ -1,4 +1,7 @@
-//! The configuration of a client, and the files that it names.
+//! A client's configuration file: the addresses of the organism's services, and the paths of the subject's keys.
+//!
+//! `Client::open` takes this configuration. This module also reads the trust policy, and other files that a caller
+//! names.
 
 mod development;
 
@@ -39,12 +42,12 @@ pub struct ClientConfig {
     pub brain: String,
     /// A person's software authenticator. Development organisms only.
     pub authenticator: PathBuf,
-    /// Folder that stores roster changes and the count of cases. If empty, nothing is stored.
+    /// Folder that stores roster changes, and the cases that `autonomy` has counted. If empty, nothing is stored.
     pub state: PathBuf,
-    /// Folder with the backup on this machine, of which `status` shows the age.
+    /// Folder with the backup on this machine. `status` shows the age of this backup.
     #[serde(skip_serializing_if = "is_unset")]
     pub backup: PathBuf,
-    /// Path or URL of each gated repository, by its name in grants. Without an entry, a clone's remote counts.
+    /// Path or URL of each gated repository, by its name in grants. Without an entry, the clone's remote is used.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub repositories: BTreeMap<String, RepositoryAddress>,
     /// What a runner may read for missions.
@@ -61,7 +64,7 @@ impl ClientConfig {
         Some(&of_missions.or(self.repositories.get(repository))?.0)
     }
 
-    /// Reads a configuration file. Variables of the process change nothing.
+    /// Reads a configuration file. Environment variables do not override it.
     ///
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
@@ -70,15 +73,16 @@ impl ClientConfig {
     }
 }
 
-/// What `redlatch mission verify` may read. An agent chooses the target, so there is no default.
+/// What `redlatch mission verify` may read. An agent chooses the target, so nothing is allowed by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct MissionSources {
     /// Hosts from which missions may read URLs, on any port.
     pub hosts: Vec<String>,
-    /// Folder below which missions may read files. If empty, they read none.
+    /// Folder below which missions may read files. If empty, missions may read no files.
     pub folder: PathBuf,
-    /// URLs below which the server shows everything without a login. Only there does a 404 mean absent.
+    /// URLs below which the server shows everything without a login. Only for these URLs does the status 404 prove that
+    /// something is absent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub public: Vec<String>,
     /// Path or URL of each repository, by its name in grants.
@@ -97,7 +101,7 @@ impl MissionSources {
 #[serde(transparent)]
 pub struct RepositoryAddress(#[serde(deserialize_with = "config::path_or_url")] pub String);
 
-/// Whether a configuration does not name this file.
+/// Whether a path in a configuration is not set, and so is empty.
 pub fn is_unset(path: &Path) -> bool {
     path.as_os_str().is_empty()
 }
@@ -113,7 +117,8 @@ pub fn read_policy(file: &Path) -> Result<Policy, Failure> {
     })
 }
 
-/// Reads a file that the caller has named. A missing one is the caller's mistake.
+/// Reads a file that the caller has named. A failure counts as a usage error, because a missing file is the caller's
+/// mistake.
 pub(crate) fn read_named(path: &Path) -> Result<Vec<u8>, Failure> {
     file::read_file(path).map_err(|error| {
         let failure = Failure::from(error);

@@ -1,4 +1,7 @@
-//! Describes events: fields for programs, and one line for people.
+//! Describes the events of the journal, for commands such as `journal tail`, `intent show` and `receipt verify`.
+//!
+//! `event_view` converts an event into named fields, which programs get as JSON. `line` turns these fields into one
+//! line for people.
 
 use redlatch_types::Canonical;
 use redlatch_types::event::{Authorized, Basis, Event, Ground};
@@ -9,7 +12,7 @@ use serde_json::Value;
 use crate::answer::{EventView, count};
 use crate::escape;
 
-/// The fields of an event.
+/// Converts an event into its name and fields.
 pub fn event_view(event: &Event) -> EventView {
     match event {
         Event::Bootstrapped(genesis, _) => EventView::Bootstrapped {
@@ -29,7 +32,7 @@ pub fn event_view(event: &Event) -> EventView {
         },
         Event::Frozen(digest, at, intent, origin) => {
             let land = intent.payload.land();
-            let swap = intent.payload.swap();
+            let heads = intent.payload.swap();
             let executor = intent.executor_subject_id_optional.as_ref();
             EventView::Frozen {
                 intent: digest.to_string(),
@@ -41,8 +44,8 @@ pub fn event_view(event: &Event) -> EventView {
                 resource: intent.payload.resource().to_string(),
                 repository: land.map(|land| land.resource.repository.to_string()),
                 r#ref: land.map(|land| land.resource.reference.to_string()),
-                old: swap.map(|(old, _)| hex::encode(&old.0)),
-                new: swap.map(|(_, new)| hex::encode(&new.0)),
+                old: heads.map(|(old, _)| hex::encode(&old.0)),
+                new: heads.map(|(_, new)| hex::encode(&new.0)),
                 call: intent.payload.call().map(|it| call_text(&it.call)),
                 event_id: origin.event_id.to_string(),
                 expires_at: rfc3339(intent.expires_at),
@@ -76,6 +79,7 @@ pub fn event_view(event: &Event) -> EventView {
             EventView::Declined { intent: intent.to_string(), person: person.to_string(), reason: reason.to_string() }
         }
         Event::Voided(intent, id) => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
+        // If the request has ended, `change` is the cause of its end.
         Event::Queue(it, _) => EventView::Queue {
             request: it.request_id.to_string(),
             change: it.end().map_or((&it.change).into(), |end| end.cause.word()).to_owned(),
@@ -205,8 +209,8 @@ pub fn event_view(event: &Event) -> EventView {
             EventView::RedChained { outbox_epoch: epoch.0.into(), root: root.to_string() }
         }
         Event::GrantRevoked(grant) => EventView::GrantRevoked { grant: grant.to_string() },
-        Event::GrantDemoted(grant, fresh) => {
-            EventView::GrantDemoted { grant: grant.to_string(), becomes: fresh.id().to_string() }
+        Event::GrantDemoted(grant, lowered) => {
+            EventView::GrantDemoted { grant: grant.to_string(), becomes: lowered.id().to_string() }
         }
         Event::SafetyIntentStored(_) => EventView::SafetyIntentStored {},
         Event::SafetyPrepared(id, ..) => EventView::SafetyPrepared { transaction: id.to_string() },
@@ -261,13 +265,14 @@ fn decision(body: &Authorized) -> EventView {
     }
 }
 
+/// A guarded call as `ACTION@DIGEST`, followed by `NAME="VALUE"` for each argument and `NAME@DIGEST` for each input.
 fn call_text(call: &CallV1) -> String {
     let arguments = call.given_arguments().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
     let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
     format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
 }
 
-/// What an act about evidence concerns, and what it says.
+/// Returns the fields `about` and `detail` of an evidence event: what the act concerns, and what it says.
 fn evidence_words(act: &EvidenceActV1) -> (String, String) {
     match act {
         EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
@@ -288,7 +293,7 @@ fn evidence_words(act: &EvidenceActV1) -> (String, String) {
     }
 }
 
-/// Names and values of an event's fields, without empty fields.
+/// Names and values of an event's fields. Leaves out the fields that are `null` in JSON.
 pub fn fields(event_view: &EventView) -> Vec<(String, String)> {
     let value = serde_json::to_value(event_view).unwrap_or_default();
     let fields = value["fields"].as_object().into_iter().flatten();
@@ -326,10 +331,11 @@ pub fn line(event_view: &EventView) -> String {
 
 /// Shortens a digest. Returns any other text unchanged.
 pub fn short(text: &str) -> String {
-    let digest = text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if digest { format!("{}…", &text[..12]) } else { text.to_owned() }
+    let is_digest = text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_digest { format!("{}…", &text[..12]) } else { text.to_owned() }
 }
 
+/// Describes a ground, which is a numbered stop: its number, its cause and its scopes.
 fn ground_words(ground: &Ground) -> String {
     let scopes: Vec<String> = ground
         .scopes

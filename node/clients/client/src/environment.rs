@@ -1,6 +1,8 @@
-//! The process around this library: its runtime, and the variables that are not part of the configuration. Those are the
-//! variables that git sets for its hooks, and those passed on to git and to attested commands. The gate's decisions never
-//! depend on them.
+//! Helpers for the process in which this library runs: they read environment variables, and run blocking work without
+//! stalling the async runtime.
+//!
+//! The variables here are not part of the configuration. Git sets some of them for its hooks. The others are passed on
+//! to git, and to the commands whose results a runner signs. The git gate's decisions never depend on these variables.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -22,7 +24,8 @@ pub fn text(name: &str) -> Option<String> {
     variable(name)?.into_string().ok()
 }
 
-/// Waits for git, a lock or a long computation. On a runtime with several threads, other tasks go on meanwhile.
+/// Runs `work`, which may block on git, a lock or a long computation. On a runtime with several threads, other tasks go
+/// on meanwhile.
 pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|it| it.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -30,7 +33,8 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-/// Runs two pieces of blocking work at the same time. Most calls of git take no longer than the start of its process.
+/// Runs two pieces of blocking work at the same time. This pays off for two calls of git, because most calls spend
+/// nearly all their time on starting the process.
 pub fn together<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
     blocking(|| {
         std::thread::scope(|scope| {
@@ -40,8 +44,10 @@ pub fn together<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> 
     })
 }
 
-/// The path of a program in the PATH, or else its name. Without a path, the standard library copies this whole process
-/// to start a program with other variables.
+/// Returns the absolute path of a program in the PATH, or just its name if there is no such path.
+///
+/// The path makes starting the program cheaper. With only a name and changed variables, the standard library first
+/// copies this whole process.
 pub(crate) fn program(name: &str) -> PathBuf {
     let folders = variable("PATH").unwrap_or_default();
     let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));

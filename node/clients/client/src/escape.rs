@@ -1,4 +1,8 @@
-//! Shows text for what it is. Every text for people passes through this module; JSON keeps the exact text.
+//! Escapes characters that could mislead a reader, for example by making one branch name look like another. Every text
+//! for people passes through this module. JSON keeps the exact text.
+//!
+//! Names, refs and commands are escaped strictly. *Prose*, such as a reason or a commit message, keeps what normal
+//! spelling needs:
 //!
 //! | in the text | in names, refs and commands | in prose |
 //! |---|---|---|
@@ -10,19 +14,22 @@
 //!
 //! A word of prose that has the form of a ref, a path or an address counts as a name. Which characters look alike is
 //! defined by [UTS 39](https://www.unicode.org/reports/tr39/).
+//!
+//! In the code, a *token* is the text up to the next blank, and a *word* is a run of letters and digits within a token.
+//! A *script* is a writing system, such as Latin or Cyrillic.
 
 use unicode_security::{MixedScript, skeleton};
 
 /// How many blanks in a row are shown as blanks. More could move the rest of the text to the next terminal line.
 const BLANKS_MAX: usize = 8;
 
-/// Follows a symbol that is to be shown as an emoji.
+/// The invisible selector that asks for the preceding symbol to be shown as an emoji.
 const EMOJI_FORM: char = '\u{fe0f}';
 
 /// Most accents that prose may stack on one letter. More would be drawn over the lines nearby.
 const ACCENTS_MAX: usize = 3;
 
-/// The last words of the names of fields and columns that hold prose.
+/// A field or column holds prose if the last word of its name is in this list.
 const PROSE_FIELDS: [&str; 20] = [
     "acceptance",
     "access",
@@ -46,7 +53,7 @@ const PROSE_FIELDS: [&str; 20] = [
     "work",
 ];
 
-/// Escapes each line of a text in sentences. Escaping a text twice changes nothing.
+/// Escapes prose that may have several lines, and keeps the line breaks. Escaping a text twice changes nothing.
 pub fn lines(text: &str) -> String {
     let lines = text.split('\n').map(prose_line);
     lines.collect::<Vec<_>>().join("\n")
@@ -57,11 +64,12 @@ pub fn line(text: &str) -> String {
     if is_plain(text) {
         return text.to_owned();
     }
-    let imitates_ascii = imitates_ascii(text);
+    let text_imitates_ascii = imitates_ascii(text);
     let mut shown = String::with_capacity(text.len());
     for token in text.split_inclusive(' ') {
-        // A word of another script is suspicious only beside ASCII letters, or if nothing else is in that script.
-        let is_near_ascii = imitates_ascii || has_ascii_letter(token);
+        // A word in another script is suspicious only if its token also has ASCII letters, or if every non-ASCII letter
+        // in the whole text looks like ASCII.
+        let is_near_ascii = text_imitates_ascii || has_ascii_letter(token);
         for word in words(token) {
             push_word(&mut shown, word, is_near_ascii);
         }
@@ -88,7 +96,8 @@ pub(crate) fn prose(text: &str) -> String {
     without_padding(&prose_line(text))
 }
 
-/// Escapes the value of a field or column: as [`prose`] if its name says so, or else as a [`value`].
+/// Escapes the value of a field or column: as [`prose`] if the field with this `name` holds prose, or else as a
+/// [`value`].
 pub fn field(name: &str, text: &str) -> String {
     if holds_prose(name) { prose(text) } else { value(text) }
 }
@@ -99,7 +108,7 @@ pub fn holds_prose(name: &str) -> bool {
     PROSE_FIELDS.iter().any(|it| it.eq_ignore_ascii_case(last))
 }
 
-/// Escapes blanks that pad a value, or that end it.
+/// Escapes the blanks beyond `BLANKS_MAX` in a row, and a blank at the end of the text.
 fn without_padding(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut blanks = 0;
@@ -114,6 +123,7 @@ fn without_padding(text: &str) -> String {
     shown
 }
 
+/// Whether the text has only printable ASCII characters.
 fn is_plain(text: &str) -> bool {
     text.bytes().all(|it| matches!(it, b' '..=b'~'))
 }
@@ -123,6 +133,7 @@ fn words(token: &str) -> impl Iterator<Item = &str> {
     token.split_inclusive(|it: char| !it.is_alphanumeric())
 }
 
+/// Escapes one line of prose. A token that looks like a name gets the strict rules for names.
 fn prose_line(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for token in text.split_inclusive(' ') {
@@ -137,8 +148,8 @@ fn prose_line(text: &str) -> String {
 
 /// Whether a token has the form of a ref, a path, a file name, an address or an option.
 fn is_like_a_name(token: &str) -> bool {
-    let plain = |it: char| if looks_like_separator(it) { shape(it) } else { it.to_string() };
-    let token: String = token.chars().map(plain).collect();
+    let with_ascii_separator = |it: char| if looks_like_separator(it) { shape(it) } else { it.to_string() };
+    let token: String = token.chars().map(with_ascii_separator).collect();
     let mut after_dots = token.split('.').skip(1);
     has_ascii_letter(&token)
         && (token.starts_with('/')
@@ -148,27 +159,28 @@ fn is_like_a_name(token: &str) -> bool {
             || after_dots.any(|part| part.starts_with(|it: char| it.is_ascii_lowercase())))
 }
 
-/// Appends a token of prose. Escapes only what no language spells this way.
+/// Appends a token of prose to `shown`. Escapes only what no normal spelling needs: needless hidden characters, and
+/// look-alike letters of another script inside a Latin word.
 fn push_prose(shown: &mut String, token: &str) {
     let mut accents = 0;
     for word in words(token) {
         let is_disguised = has_ascii_letter(word) && mixes_scripts(word);
-        for it in word.chars() {
-            accents = if is_accent(it) { accents + 1 } else { 0 };
+        for character in word.chars() {
+            accents = if is_accent(character) { accents + 1 } else { 0 };
             let before = shown.chars().next_back().unwrap_or(' ');
-            let is_escaped = if is_hidden(it) {
-                accents > ACCENTS_MAX || !is_spelling(before, it)
+            let is_escaped = if is_hidden(character) {
+                accents > ACCENTS_MAX || !is_spelling(before, character)
             } else {
-                is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it)
+                is_disguised && !character.is_ascii() && character.is_alphabetic() && looks_like_ascii(character)
             };
-            push(shown, it, is_escaped);
+            push(shown, character, is_escaped);
         }
     }
 }
 
-/// Whether prose needs a [hidden](is_hidden) character after the character `before`.
-fn is_spelling(before: char, it: char) -> bool {
-    match it {
+/// Whether normal spelling can need this [hidden](is_hidden) character after the character `before`.
+fn is_spelling(before: char, hidden: char) -> bool {
+    match hidden {
         // No-break, thin and ideographic blanks.
         '\u{a0}' | '\u{2009}' | '\u{202f}' | '\u{3000}' => !before.is_whitespace(),
         // Joiners shape the letters of Arabic and Indic scripts, and combine emoji.
@@ -177,7 +189,7 @@ fn is_spelling(before: char, it: char) -> bool {
             matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM) || follows_emoji
         }
         EMOJI_FORM => is_symbol(before),
-        _ => is_accent(it) && (before.is_alphabetic() || is_accent(before)),
+        _ => is_accent(hidden) && (before.is_alphabetic() || is_accent(before)),
     }
 }
 
@@ -186,21 +198,23 @@ fn is_accent(it: char) -> bool {
     matches!(it, '\u{300}'..='\u{34e}' | '\u{350}'..='\u{36f}')
 }
 
+/// Appends a word of a name to `shown`, by the strict rules. `is_near_ascii` says that the word's surroundings could
+/// make a reader take the word for ASCII.
 fn push_word(shown: &mut String, word: &str, is_near_ascii: bool) {
     let is_mixed = mixes_scripts(word);
     let is_imitation = is_near_ascii && (has_ascii_letter(word) || imitates_ascii(word));
-    for it in word.chars() {
-        // The selector after a symbol only asks for its coloured form, as in a heart or a warning sign.
-        if it == EMOJI_FORM && shown.ends_with(is_symbol) {
-            shown.push(it);
+    for character in word.chars() {
+        // Keep the selector after a symbol. It only asks for the coloured form, as in a heart or a warning sign.
+        if character == EMOJI_FORM && shown.ends_with(is_symbol) {
+            shown.push(character);
             continue;
         }
-        let is_escaped = if it.is_alphanumeric() {
-            !it.is_ascii() && (is_mixed || (is_imitation && looks_like_ascii(it)))
+        let is_escaped = if character.is_alphanumeric() {
+            !character.is_ascii() && (is_mixed || (is_imitation && looks_like_ascii(character)))
         } else {
-            is_near_ascii && looks_like_separator(it)
+            is_near_ascii && looks_like_separator(character)
         };
-        push(shown, it, is_escaped || is_hidden(it));
+        push(shown, character, is_escaped || is_hidden(character));
     }
 }
 
@@ -225,11 +239,12 @@ fn imitates_ascii(text: &str) -> bool {
 
 /// Whether a letter or digit outside ASCII looks like ASCII text. European letters such as `æ` do not count.
 fn looks_like_ascii(it: char) -> bool {
+    // The exception is the Turkish dotless `ı`, which passes for `i`.
     let is_european = matches!(it, '\u{c0}'..='\u{17e}') && it != '\u{131}';
     !is_european && shape(it).is_ascii()
 }
 
-/// Whether a character outside ASCII looks like one that separates the parts of a name.
+/// Whether a character outside ASCII looks like a separator between the parts of a name.
 fn looks_like_separator(it: char) -> bool {
     !it.is_ascii() && matches!(&*shape(it), "/" | "-" | "." | "_" | ":")
 }
@@ -239,7 +254,8 @@ fn shape(it: char) -> String {
     skeleton(it.encode_utf8(&mut [0; 4])).collect()
 }
 
-/// Whether a word has letters of scripts that are not written together. East Asian texts contain Latin words.
+/// Whether a word has letters of scripts that are not written together. Latin letters beside an East Asian script do
+/// not count, because East Asian texts often contain Latin words.
 fn mixes_scripts(word: &str) -> bool {
     let others: String = word.chars().filter(|it| !it.is_ascii()).collect();
     let scripts = others.as_str().resolve_script_set();
@@ -247,8 +263,8 @@ fn mixes_scripts(word: &str) -> bool {
     !is_east_asian && !word.is_single_script()
 }
 
-/// Characters that a terminal obeys, does not show, or draws over others. Marks that a script needs for its own letters
-/// are visible.
+/// Whether a terminal obeys the character, does not show it, or draws it over another character. The marks that a
+/// script needs for its own letters do not count as hidden.
 fn is_hidden(it: char) -> bool {
     it.is_control()
         || (it.is_whitespace() && it != ' ')

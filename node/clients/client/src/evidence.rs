@@ -1,4 +1,9 @@
-//! Sends acts about evidence to the journal, and has the runners measure what an action needs.
+//! Records evidence in the journal, and asks the runners for the measurements that an action needs.
+//!
+//! Under an evidence rule, some actions need proof of a track record, for example the promotion of an agent.
+//! A *measurement* counts the cases and errors of a *cohort*: one subject with certain actions and resources. Two
+//! runners must agree on the result. A `Measuring` is the latest request for one cohort, with the runners' answers.
+//! The request is *open* while it needs another runner.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +22,7 @@ use crate::in_force::{InForce, decode_all, unreadable};
 use crate::{Client, Failure};
 
 const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
-/// How many deadlines of the client the runners may take.
+/// How long the runners may take to measure, as a multiple of the client's deadline.
 const MEASURE_DEADLINES: u32 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -34,8 +39,11 @@ impl Client {
         submitted.await?.accepted().map(drop).map_err(refused)
     }
 
-    /// Makes sure that the journal has the evidence for an action. It has the runners measure, unless a measurement
-    /// passes and leaves persons a day to decide. Call it only under an evidence rule, or for a release.
+    /// Makes sure that the journal has the evidence for an action. Call it only under an evidence rule, or for a
+    /// release. `by_persons` says whether persons would decide the action.
+    ///
+    /// Asks the runners to measure, unless the existing measurements are good enough and stay valid for one more day,
+    /// so that persons have time to decide.
     ///
     /// # Errors
     /// [`Failure`] that says what is missing, or that the runners disagree or do not answer.
@@ -43,13 +51,16 @@ impl Client {
         let request = v1::EvidenceRequest { payload: Some(payload.to_canonical()), by_persons, ..Default::default() };
         let found = self.nodes.evidence(request.clone(), self.left()).await?;
         let is_about_cases = found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
+        // Measuring cannot help if the action uses no measurement, or if it is refused for another reason.
         if found.cohorts.is_empty() || !is_about_cases {
             return verdict(&found, &[], payload);
         }
         let now = self.signed_status().await?.record().state_time;
         let needed_until = now.max(payload.activates_at()).saturating_add(DAY_MS);
-        let lasts = |all: &[Measuring]| all.iter().flat_map(|it| &it.agreed).all(|it| it.expires_at > needed_until);
-        if found.missing.is_empty() && lasts(&decode_all(&found.measurings).map_err(unreadable)?) {
+        let stay_valid = |measurings: &[Measuring]| {
+            measurings.iter().flat_map(|it| &it.agreed).all(|it| it.expires_at > needed_until)
+        };
+        if found.missing.is_empty() && stay_valid(&decode_all(&found.measurings).map_err(unreadable)?) {
             return Ok(());
         }
         let rules = self.in_force().await?;
@@ -65,10 +76,11 @@ impl Client {
         loop {
             world::sleep(POLL_INTERVAL).await;
             let found = self.nodes.evidence(request.clone(), self.deadline()).await?;
-            let all: Vec<Measuring> = decode_all(&found.measurings).map_err(unreadable)?;
-            match all.iter().find(|it| it.is_open()) {
-                None => return verdict(&found, &all, payload),
-                Some(_) if found.missing.is_empty() && lasts(&all) => return Ok(()),
+            let measurings: Vec<Measuring> = decode_all(&found.measurings).map_err(unreadable)?;
+            match measurings.iter().find(|it| it.is_open()) {
+                None => return verdict(&found, &measurings, payload),
+                // A request is still open, but the agreed measurements are already enough.
+                Some(_) if found.missing.is_empty() && stay_valid(&measurings) => return Ok(()),
                 Some(open) if Monotonic::now() >= until => return Err(unanswered(open, &rules)),
                 Some(_) => {}
             }
@@ -76,7 +88,7 @@ impl Client {
     }
 }
 
-/// Says so if the rule's runners can never agree on a measurement.
+/// Returns a hint if no measurement can succeed, because the rule's runners belong to fewer than two persons.
 pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRuleV1) -> Option<String> {
     let listed =
         rules.subjects.iter().filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at_optional.is_none());
@@ -84,7 +96,8 @@ pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRuleV1) -> Option<
     (persons < 2).then(|| format!("a measurement needs two runners of different persons, and the rule has {persons}: admit one, then run redlatch propose evidence again"))
 }
 
-/// The result once no request is open.
+/// Succeeds if the action lacks no evidence, and otherwise returns the refusal with a fitting hint. `closed` has the
+/// measurements that the caller has waited for, none of which is still open.
 fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionPayload) -> Result<(), Failure> {
     if found.missing.is_empty() {
         return Ok(());
@@ -106,6 +119,7 @@ fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionP
         .hint(hint))
 }
 
+/// The failure for a request that is still open after the time limit. Names the runners that have not answered.
 fn unanswered(open: &Measuring, rules: &InForce) -> Failure {
     let listed = rules.evidence_rule().into_iter().flat_map(|it| &it.runners);
     let silent = listed.filter(|runner| open.reports.iter().all(|(it, _)| it != *runner));

@@ -1,4 +1,4 @@
-//! Why a call has failed, and what the caller can do.
+//! `Failure`, the error type of this library's calls. It says why a call has failed, and what the caller can do.
 
 mod cause;
 
@@ -21,16 +21,16 @@ pub struct Failure {
     pub hint: Option<String>,
     /// The refusal, if the journal has refused the request or would refuse it.
     pub refusal: Option<Refusal>,
-    /// The cause, if it is one that a program can act on.
+    /// The cause, if a program can act on it.
     pub cause: Option<FailureCause>,
-    /// The event id under which the journal may have the request. For a RED, it is the id of the order.
+    /// The event id of the request, if the journal may have received the request. For a RED, it is the id of the order.
     pub event_id: Option<EventId>,
-    /// Whether the caller has supplied that id.
+    /// Whether the caller has supplied that id, as it does to repeat an earlier request.
     pub is_repeat: bool,
 }
 
 impl Failure {
-    /// A failure without advice.
+    /// A failure without a hint.
     pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
         Failure { code, text: text.into(), hint: None, refusal: None, cause: None, event_id: None, is_repeat: false }
     }
@@ -40,7 +40,7 @@ impl Failure {
         Failure::new(ExitCode::Usage, text)
     }
 
-    /// A refusal, in other words than its general ones.
+    /// The failure for a refusal, with `text` in place of the refusal's general description.
     pub(crate) fn of_refusal(refusal: Refusal, text: impl Into<String>) -> Failure {
         Failure { refusal: Some(refusal), ..Failure::new(ExitCode::Refused, text) }
     }
@@ -96,12 +96,12 @@ impl<E: Into<exit::Failure>> From<E> for Failure {
 pub struct Unsuccessful<T> {
     /// Why the call is no success.
     pub failure: Failure,
-    /// The answer, if the call came so far.
+    /// The answer. `None` if the call failed before it had an answer.
     pub answer: Option<Box<T>>,
 }
 
 impl<T> Unsuccessful<T> {
-    /// The answer, as an error if there is a failure.
+    /// Returns `Ok(answer)` unless there is a failure. Otherwise returns an error with both the failure and the answer.
     pub fn unless(failure: Option<Failure>, answer: T) -> Result<T, Unsuccessful<T>> {
         let Some(failure) = failure else {
             return Ok(answer);

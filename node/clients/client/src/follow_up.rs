@@ -1,4 +1,6 @@
-//! What must happen after a call has succeeded, and who does it.
+//! What must happen after a call has succeeded, and who must do it. For example, persons must approve a proposal.
+//!
+//! A call returns this next step beside its answer, so that the tool can show the command to run.
 
 use std::fmt;
 
@@ -12,11 +14,12 @@ use crate::authenticator::command_for_person;
 pub struct Answered<T> {
     /// The answer.
     pub answer: T,
-    /// `None` if the organism goes on by itself.
+    /// The next step. `None` if the organism goes on by itself.
     pub next: Option<FollowUp>,
 }
 
-/// The next step. Its text names the command that makes it. The kind of organism says where persons decide.
+/// The next step. Its text names the command to run. For a person, that command depends on the kind of organism:
+/// persons decide in a terminal in development, and in the console in production.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FollowUp {
@@ -31,7 +34,7 @@ pub enum FollowUp {
     },
     /// This agent must say that it is ready for the mission.
     StoreReadiness(MissionNumber, SubjectId),
-    /// The agent must prove the steps of the phase readiness.
+    /// The agent must prove the steps of the mission's phase `readiness`.
     ProveReadiness(MissionNumber),
     /// A person must confirm the scope of the mission.
     Confirm(MissionNumber, OrganismKind),

@@ -8,7 +8,8 @@
 //! A call to a remote repository ([`Git::for_remote`]) also uses the caller's environment and configuration, because
 //! these say how to connect. The rules about objects stay the same.
 //!
-//! Commits are hashed again here. This module judges nothing else in a repository.
+//! When this module reads a commit, it hashes the commit again and compares the result with the id. It checks nothing
+//! else in a repository.
 
 mod copy;
 mod incomplete;
@@ -159,13 +160,13 @@ pub struct ObjectId(Vec<u8>);
 impl ObjectId {
     /// Parses a full id in lower-case hexadecimal. The all-zero id, which means "no object", returns `None`.
     pub fn parse(text: &str, format: ObjectFormat) -> Option<ObjectId> {
-        let lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
+        let is_lower_case = !text.bytes().any(|byte| byte.is_ascii_uppercase());
         let bytes = hex::decode(text).ok()?;
-        let some = bytes.iter().any(|byte| *byte != 0);
-        (lower && text.len() == format.digits() && some).then_some(ObjectId(bytes))
+        let is_nonzero = bytes.iter().any(|byte| *byte != 0);
+        (is_lower_case && text.len() == format.digits() && is_nonzero).then_some(ObjectId(bytes))
     }
 
-    /// The id with these bytes, and its format.
+    /// The id with these bytes, and its format. `None` if the length fits no format, or if all bytes are zero.
     pub fn of_bytes(bytes: &[u8]) -> Option<(ObjectId, ObjectFormat)> {
         let parse = |format| Some((ObjectId::parse(&hex::encode(bytes), format)?, format));
         parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256))
@@ -194,17 +195,21 @@ impl fmt::Debug for ObjectId {
 pub struct Git {
     folder: PathBuf,
     environment: Vec<(OsString, OsString)>,
+    /// The variables of this process that a local call inherits.
     passed_variables: &'static [&'static str],
+    /// Whether calls may connect to a remote repository, with the caller's settings.
     is_remote: bool,
+    /// Whether a remote call may fetch the objects that a partial clone lacks.
     is_lazy: bool,
     time_limit: Option<Duration>,
+    /// A running git process that reads objects, to save starting a process for each read.
     reader: Option<Arc<reader::Reader>>,
 }
 
 /// Usual names of a default branch.
 pub const USUAL_DEFAULTS: [&str; 3] = ["main", "master", "trunk"];
 
-/// How much of git's messages a limited call reads, in bytes.
+/// How much of git's standard error `run_limited` reads, in bytes.
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
 
 /// Git settings for every call.
@@ -213,8 +218,8 @@ const SETTINGS: [&str; 8] = [
     "core.fsmonitor=false",
     "core.attributesFile=/dev/null",
     "core.excludesFile=/dev/null",
-    // Git's check of the folder's owner needs a configuration that most of these calls do not read. The caller has
-    // chosen the folder explicitly.
+    // Turn off git's check of the folder's owner. Its exceptions are in a configuration that most of these calls do not
+    // read, and the caller has chosen the folder explicitly.
     "safe.directory=*",
     "protocol.version=2",
     "gc.auto=0",
@@ -276,11 +281,12 @@ impl Git {
     /// Sets an additional environment variable.
     pub fn with(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Git {
         self.environment.push((name.into(), value.into()));
-        // The variable can change which objects git sees.
+        // Stop using the running reader, because the variable can change which objects git sees.
         self.reader = None;
         self
     }
 
+    /// Builds the git command, with the controlled environment and settings.
     fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
         let mut command = Command::new(environment::program(if self.time_limit.is_some() { "timeout" } else { "git" }));
         if let Some(limit) = self.time_limit {
@@ -321,7 +327,7 @@ impl Git {
         output.map_err(|error| self.not_started(error))
     }
 
-    /// Starts git with pipes for a dialogue.
+    /// Starts git with pipes for its standard input, output and error, so that the caller can exchange data with it.
     pub fn start_dialogue(&self, arguments: &[&str]) -> Result<tokio::process::Child, GitError> {
         let mut command = tokio::process::Command::from(self.command(arguments));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -330,6 +336,7 @@ impl Git {
 
     fn not_started(&self, error: io::Error) -> GitError {
         match error.kind() {
+            // A missing folder gives the same error as a missing program.
             io::ErrorKind::NotFound if self.folder.is_dir() => GitError::Missing,
             _ => GitError::Start(error),
         }
@@ -358,7 +365,7 @@ impl Git {
             Ok::<_, io::Error>((output, is_cut))
         };
         match world::timeout(within, run).await {
-            // Git fails when it writes to a pipe that is closed at the limit.
+            // Ignore the exit status if the output was cut: the pipe is then closed, which makes git fail.
             Ok(Ok((output, is_cut))) if is_cut || output.status.success() => Ok((output.stdout, is_cut)),
             Ok(Ok((output, _))) => Err(self.failure(arguments, &output)),
             Ok(Err(error)) => Err(GitError::Start(error)),
@@ -387,7 +394,7 @@ impl Git {
         if let Some(stdout) = blocking(|| self.read_objects(arguments, input)) {
             return Ok(Output { status: ExitStatus::default(), stdout, stderr: Vec::new() });
         }
-        // A pipe would block while git waits for its output to be read.
+        // Pass the input in a file. Writing to a pipe could block forever while git waits for its output to be read.
         let file = tempfile::tempfile().and_then(|mut file| {
             file.write_all(input)?;
             file.rewind().map(|()| file)
@@ -464,7 +471,7 @@ impl Git {
 
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
     pub fn named_commit(&self, name: &str) -> Result<(ObjectId, ObjectFormat), GitError> {
-        // The tool ends a shortened id with `…`.
+        // Accept a shortened id as the tool prints it, with `…` at the end.
         let name = name.strip_suffix('…').filter(|id| id.bytes().all(|it| it.is_ascii_hexdigit())).unwrap_or(name);
         let missing = || GitError::NoCommit(name.chars().take(80).collect());
         if name.contains(['\n', '\0']) {
@@ -472,8 +479,8 @@ impl Git {
         }
         let read =
             self.run_with_input(&["cat-file", "--batch=%(objectname)"], format!("{name}^{{commit}}\n").as_bytes());
-        // Git also fails for some names, such as `@{u}` without an upstream.
-        // `resolve` reports those as missing. If it finds the commit, the first error counts.
+        // The call also fails for some names that just mean no commit, such as `@{u}` without an upstream. So after a
+        // failure, let `resolve` report a missing commit. If `resolve` finds the commit, return the original error.
         let found = read.or_else(|error| self.resolve(name, self.format()?).and(Err(error)))?;
         let mut parts = found.splitn(2, |byte| *byte == b'\n');
         let id = parts.next().and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
@@ -486,7 +493,8 @@ impl Git {
         }
     }
 
-    /// Whether `new` has a submodule entry that `old` does not have. Reads only the trees that differ.
+    /// Whether the commit `new` adds or changes a submodule entry (a gitlink, with mode 160000), compared with the
+    /// commit `old`. Without `old`, any such entry counts. With `old`, reads only the trees that differ.
     pub fn changes_gitlinks(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GitError> {
         let Some(old) = old else {
             let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &new.to_string()])?;
@@ -501,7 +509,7 @@ impl Git {
             &old.to_string(),
             &new.to_string(),
         ])?;
-        // Each change is `:MODE MODE ID ID STATUS`, and then its path.
+        // Each change has two fields: `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, and the path. Look at the new mode.
         let mut changes = listed.split(|byte| *byte == 0).step_by(2);
         let old_mode_end = ":100644".len();
         Ok(changes.any(|change| change.get(old_mode_end..).is_some_and(|rest| rest.starts_with(b" 160000 "))))
@@ -550,7 +558,7 @@ fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
     command.unwrap_or_default().into_owned()
 }
 
-/// Reads a pipe to its end, or to a limit. Returns whether the limit was reached. Then closes the pipe.
+/// Reads a pipe to its end, or to a limit, and then closes it. Returns the bytes, and whether the limit was reached.
 pub(crate) async fn read_at_most(pipe: impl AsyncRead + Unpin, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
     let mut bytes = Vec::new();
     let mut limited = pipe.take(bytes_max);

@@ -1,4 +1,5 @@
-//! What persons do: propose and decide changes of the rules, stop the organism, and judge agents.
+//! The part of the client library for persons and operators. Its modules propose and decide changes of the rules, stop
+//! the organism, and review the track records of agents.
 
 pub mod approve;
 pub mod autonomy;

@@ -1,4 +1,7 @@
-//! JSON answers of `audit` and `gate receipts`.
+//! JSON answers of `audit`, `gate receipts` and `receipt fetch`.
+//!
+//! An audit checks that journal receipts explain how each commit has reached a branch. A *move* is one change of the
+//! branch's head, such as a landing or a rollback.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +14,7 @@ pub struct AuditedBranch {
     pub proven: bool,
     /// Name of the journal.
     pub origin: String,
-    /// Whether the organism runs on one server, or has decided one of `moves` there. Absent if false.
+    /// Whether the organism runs on a single server, or did so when it decided one of the `moves`. Absent if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_server: bool,
     /// Name of the repository.
@@ -25,13 +28,13 @@ pub struct AuditedBranch {
     pub head: String,
     /// The latest time of a valid receipt, in RFC 3339.
     pub seen_at: Option<String>,
-    /// In the order of the journal.
+    /// The moves of the branch, in the order of the journal.
     pub moves: Vec<AuditedMove>,
     /// The commits that no receipt explains.
     pub unproven: Vec<AuditedCommit>,
     /// What else the audit has found wrong.
     pub problems: Vec<String>,
-    /// What no audit proves.
+    /// Sentences that say what an audit cannot prove.
     pub limits: Vec<String>,
     /// The parties that the root has replaced, with their old and new keys. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -43,43 +46,44 @@ pub struct AuditedBranch {
 pub struct AuditedMove {
     /// `landing`, `adoption`, `rollback` or `rollback_ordered`.
     pub kind: String,
-    /// Empty if the branch did not exist.
+    /// The head before the change. Empty if the branch did not exist.
     pub old: String,
     /// The head after the change.
     pub new: String,
     /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
-    /// Whether the move was decided on one server. Absent if false.
+    /// Whether the organism ran on a single server when it decided the move. Absent if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_server: bool,
     /// For a rollback, the intent of the undone landing.
     pub intent: String,
-    /// For a rollback that is not done, the intent with which persons have reverted or kept the landing.
+    /// Only for a rollback that was ordered but not done: the later intent with which persons have reverted the
+    /// landing, or have decided to keep it.
     pub closed_by: Option<String>,
     /// Time of the COMMIT.
     pub committed_at: Option<String>,
     /// The subject that has proposed the intent.
     pub proposer: Option<String>,
-    /// The forge account that has asked.
+    /// The forge account that has asked for the landing.
     pub asker: Option<String>,
     /// Number of the pull request.
     pub pull_request: Option<Decimal>,
-    /// `verifiers`, `persons`, `policy` or `stop`.
+    /// Who has decided the move: `verifiers`, `persons`, `policy` or `stop`.
     pub decided_by: String,
     /// The approving verifiers or persons, the clauses of the policy, or the latch.
     pub deciders: Vec<String>,
-    /// The verifiers whose counted vote is no approval.
+    /// The verifiers whose vote was counted, and was not an approval.
     pub dissenters: Vec<String>,
     /// The groups of owners that the landing has needed, such as `1 of anna, ben`.
     #[serde(default)]
     pub owners: Vec<String>,
     /// The review in which persons have approved the change.
     pub review: Option<String>,
-    /// How many verifiers have confirmed that the commit is that change.
+    /// How many verifiers have confirmed that the landed commit makes the reviewed change.
     pub confirmations: Decimal,
     /// The named checks of the landing.
     pub checks: Vec<AuditedCheck>,
-    /// Digests of the evidence that no receipt explains.
+    /// Digests of the intent's other evidence, for which the audit has no runner's receipt.
     pub other_evidence: Vec<String>,
     /// The commits that this move has brought to the branch.
     pub commits: Vec<AuditedCommit>,
@@ -100,7 +104,7 @@ pub struct AuditedCheck {
     pub redefined: bool,
     /// Whether the landing weakens the tests of the check.
     pub weakened: bool,
-    /// The logs of the tries that had failed on the same tree, if the check has tries.
+    /// The logs of earlier runs that had failed on the same tree, if the check may be tried several times.
     #[serde(default)]
     pub failed_tries: Vec<String>,
 }
@@ -117,6 +121,6 @@ pub struct AuditedCommit {
 /// `gate receipts` and `receipt fetch`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct PublishedReceipts {
-    /// How many receipts the ref has.
+    /// How many receipts the git ref with the published receipts contains.
     pub receipts: Decimal,
 }

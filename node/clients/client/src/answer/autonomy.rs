@@ -1,4 +1,8 @@
 //! JSON answers about earned autonomy: `autonomy` and `autonomy wrong`.
+//!
+//! An agent earns the right to act alone through its track record. Runners *measure* that record: they count the
+//! agent's cases and errors in the journal. The evidence rule says which numbers are enough. A *standing* is one
+//! subject's record, compared with the rule.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,38 +13,38 @@ use super::Decimal;
 pub struct Autonomy {
     /// The mode in force.
     pub mode: String,
-    /// How many leaves were counted. Without a rule, no leaf is read.
+    /// How many leaves of the journal were counted. Without an evidence rule, the command reads no leaves.
     pub leaves: Decimal,
-    /// `None` if nothing is measured.
+    /// The evidence rule. `None` if there is no rule, so that nothing is measured.
     pub rule: Option<EvidenceRule>,
-    /// The record of each subject.
+    /// The track record of each subject.
     pub standings: Vec<Standing>,
-    /// What concerns all subjects, such as a stop or a missing runner.
+    /// Hints that concern all subjects, such as a stop or a missing runner.
     pub hints: Vec<String>,
 }
 
 /// The evidence rule in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EvidenceRule {
-    /// The runners that measure.
+    /// The runners that measure the track records.
     pub runners: Vec<String>,
     /// The reviewers whose verdicts are measured.
     pub reviewers: Vec<String>,
-    /// Whether the reviewers seal a verdict on each landing that persons decide. Otherwise they have no cases.
+    /// Whether the reviewers seal a verdict on each landing that persons decide. If not, reviewers collect no cases.
     pub hides_verdicts: bool,
-    /// What an agent must reach.
+    /// The numbers that an agent must reach.
     pub agent: MetricSpec,
-    /// What a reviewer must reach.
+    /// The numbers that a reviewer must reach.
     pub reviewer: MetricSpec,
     /// How many actions a grant allows at first, after it has risen to A3 or above.
     pub canary_actions: Decimal,
     /// How long these actions must stay without an error before the whole budget applies.
     pub canary_seconds: Decimal,
-    /// How long a change to a wider mode waits.
+    /// How long a change waits if it leads to a mode with more autonomy.
     pub mode_delay_seconds: Decimal,
-    /// The release that a wider mode needs.
+    /// The product whose latest candidate must pass its release gates and review before such a change.
     pub mode_release: Option<String>,
-    /// The products whose release gates the rule fixes.
+    /// The products for which the rule prescribes the release gates.
     pub releases: Vec<String>,
 }
 
@@ -53,13 +57,13 @@ pub struct MetricSpec {
     pub approvals: Decimal,
     /// Least number of cases that touch a block of high risk.
     pub high_risk: Decimal,
-    /// Highest upper bound of the error rate, in parts per million.
+    /// The limit for the upper bound of the error rate, in parts per million.
     pub error_bound_ppm: Decimal,
-    /// How long an action must stay unreversed before it counts.
+    /// How long an action must stay unreversed before it counts as a case.
     pub reversal_seconds: Decimal,
     /// How long a measurement is valid.
     pub valid_seconds: Decimal,
-    /// The same for people.
+    /// These numbers as a text for people.
     pub summary: String,
 }
 
@@ -90,26 +94,26 @@ pub struct Standing {
     pub high_risk: Decimal,
     /// Number of actions that do not count as cases yet.
     pub pending: Decimal,
-    /// Number of the latest actions, also of those that no person has decided.
+    /// Number of recent actions that the runners watch, including actions that no person has decided.
     pub recent: Decimal,
-    /// Number of errors among the latest actions.
+    /// Number of errors among these recent actions.
     pub recent_errors: Decimal,
     /// Upper bound of the error rate, in parts per million.
     pub upper_bound_ppm: Decimal,
-    /// The same for people, such as `4.8703%`.
+    /// That bound as a text for people, such as `4.8703%`.
     pub upper_bound: String,
     /// Whether the numbers meet the rule.
     pub proven: bool,
     /// Whether the grant allows the next action without a person.
     pub acts_alone: bool,
-    /// Why, or why not.
+    /// Why the subject may or may not act alone.
     pub summary: String,
-    /// What the numbers lack.
+    /// What the numbers still lack to meet the rule.
     pub missing: Vec<String>,
-    /// The tier above that of the grant. `None` without a grant, and at A5.
+    /// The next tier above the grant's tier. `None` if there is no grant, or if its tier is A5.
     #[serde(default)]
     pub next_tier: Option<String>,
-    /// Everything that a promotion to that tier lacks, also outside these numbers.
+    /// Everything that is missing for a promotion to that tier, including conditions other than these numbers.
     #[serde(default)]
     pub next_tier_lacks: Vec<String>,
     /// The command for the next step, if one is possible now.
@@ -121,10 +125,10 @@ pub struct Standing {
 pub struct Marked {
     /// Digest of the intent.
     pub intent: String,
-    /// The agent whose error it is.
+    /// The agent for which the landing counts as an error.
     pub subject: String,
     /// The requested change, in a few words.
     pub change: String,
-    /// Whether the journal had the mark already.
+    /// Whether the landing was already marked as wrong.
     pub is_repeat: bool,
 }

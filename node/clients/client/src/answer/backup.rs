@@ -1,4 +1,7 @@
-//! Answers about saved journals.
+//! JSON answers of `snapshot`, and of `journal export`, `journal verify` and `journal replay`.
+//!
+//! A *saved journal* is a backup: a folder with the journal's leaves and a signed head. A *measurement* is a runner's
+//! count of a subject's track record, which a verification computes again from the leaves.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +20,7 @@ pub struct SavedJournal {
     pub new_leaves: Decimal,
     /// When the nodes signed the head over all leaves.
     pub signed_at: String,
-    /// The nodes and witnesses that have signed it.
+    /// The nodes and witnesses that have signed that head.
     pub signers: Vec<String>,
 }
 
@@ -36,14 +39,14 @@ pub struct VerifiedJournal {
     pub signers: Vec<String>,
     /// How many measurements of runners were computed again.
     pub measurements: Decimal,
-    /// The measurements that came out differently. Only `journal verify` fails on these.
+    /// The measurements whose recomputed result differs from the runner's result. Only `journal verify` fails on these.
     pub false_measurements: Vec<FalseMeasurement>,
 }
 
-/// A measurement that does not follow from the leaves before its request.
+/// A runner's measurement that differs from the result computed from the leaves that precede the request to measure.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct FalseMeasurement {
-    /// Position of the leaf in the journal.
+    /// Position of the measurement's leaf in the journal.
     pub position: Decimal,
     /// Name of the runner.
     pub runner: String,
@@ -76,6 +79,6 @@ pub struct ListedJournal {
     pub history: Option<Decimal>,
     /// When the nodes signed the head.
     pub signed_at: Option<String>,
-    /// What is wrong with it. `None` if all files are there.
+    /// What is wrong with the saved journal. `None` if all its files are there.
     pub problem: Option<String>,
 }

@@ -1,4 +1,7 @@
-//! JSON answers of `bench`. `deploy/bench.sh --record` stores the [`Comparison`], and docs/reference/performance.md shows it.
+//! JSON answers of `bench`, the command that runs the benchmarks.
+//!
+//! `deploy/bench.sh --record` stores the [`Comparison`], and docs/reference/performance.md shows it. A *measure* is one
+//! measured quantity, and fills one row of a comparison.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +16,7 @@ pub struct Bench {
     pub operation: String,
     /// Number of concurrent clients.
     pub clients: u16,
-    /// Planned operations per second. `None` if each client waited for its last answer.
+    /// Planned operations per second. `None` if each client only waited for its previous answer.
     pub rate: Option<f64>,
     /// Duration of the measurement.
     pub seconds: u32,
@@ -23,11 +26,11 @@ pub struct Bench {
     pub operations: Decimal,
     /// Successful operations per second.
     pub operations_per_second: f64,
-    /// The same number as `operations`. `None` if something else than appends was measured.
+    /// The same number as `operations`. `None` if the measured operation is not `append`.
     pub appends: Option<Decimal>,
     /// The same number as `operations_per_second`, for appends only.
     pub appends_per_second: Option<f64>,
-    /// The median time.
+    /// The median time of one operation.
     pub p50_ms: f64,
     /// The 90th percentile.
     pub p90_ms: f64,
@@ -46,7 +49,7 @@ pub struct Bench {
 pub struct DecisionTimes {
     /// Number of concurrent clients.
     pub clients: u16,
-    /// Planned decisions per second. `None` if each client waited for its last decision.
+    /// Planned decisions per second. `None` if each client only waited for its previous decision.
     pub rate: Option<f64>,
     /// Duration of the measurement.
     pub seconds: u32,
@@ -74,7 +77,7 @@ pub struct DecisionTimes {
     pub journal_entry_ms: f64,
     /// Time for one round trip.
     pub round_trip_ms: f64,
-    /// Cryptography, two syncs of a verifier and four journal entries.
+    /// The sum of a decision's parts: the cryptography, two disk syncs of a verifier and four journal entries.
     pub parts_ms: f64,
     /// `p50_ms` divided by `parts_ms`.
     pub ratio: f64,
@@ -83,7 +86,7 @@ pub struct DecisionTimes {
 /// `bench recovery`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct RecoveryTimes {
-    /// From each kill to the next commit, ascending.
+    /// The time from each kill of the leader to the next commit, in ascending order.
     pub times_ms: Vec<f64>,
     /// The median time.
     pub p50_ms: f64,
@@ -100,7 +103,7 @@ pub struct RecoveryTimes {
 /// `bench growth`: an organism after each tenfold growth of its journal.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GrowthReport {
-    /// Clients that measured `p99_ms`.
+    /// Number of concurrent clients with which each `p99_ms` was measured.
     pub clients: u16,
     /// One entry for each size.
     pub points: Vec<GrowthPoint>,
@@ -111,7 +114,7 @@ pub struct GrowthReport {
 pub struct GrowthPoint {
     /// Finished actions in the journal.
     pub actions: Decimal,
-    /// Time to commit one entry.
+    /// The 99th percentile of the time to commit one entry.
     pub p99_ms: f64,
     /// Memory that a node has in RAM.
     pub memory_bytes: Decimal,
@@ -151,7 +154,7 @@ pub struct Comparison {
     pub profile: String,
     /// Name and version of the other system.
     pub beside: String,
-    /// Where it ran.
+    /// The machine on which the benchmark ran.
     pub machine: Machine,
     /// One row for each measure.
     pub rows: Vec<ComparedRow>,
@@ -179,24 +182,25 @@ pub struct Machine {
 pub struct ComparedRow {
     /// What is measured.
     pub measure: String,
-    /// Written after both values, for example ` ms`.
+    /// The unit that is printed after `measured` and `reference`, for example ` ms`.
     pub unit: String,
     /// The measured value. `None` if another command measures this.
     pub measured: Option<f64>,
-    /// The value that it is compared with.
+    /// The value with which `measured` is compared.
     pub reference: Option<f64>,
-    /// What the value is compared with, for example `etcd`.
+    /// Where `reference` comes from, for example `etcd`.
     pub reference_name: String,
-    /// The measured value over the reference.
+    /// `measured` divided by `reference`.
     pub ratio: Option<f64>,
-    /// The ratios of all runs, ascending. The other members are those of the median run. Empty after a single run.
+    /// The ratios of all runs, in ascending order. Empty if there was only one run. The other members of this row
+    /// describe the median run.
     #[serde(default)]
     pub ratios: Vec<f64>,
-    /// For example `≥ 0.9`. Empty if there is none.
+    /// The target for the ratio, for example `≥ 0.9`. Empty if there is no target.
     pub target: String,
     /// Whether the ratio meets the target. `None` without a ratio or without a target.
     pub met: Option<bool>,
-    /// The command that measures this, if it takes longer than all other rows together.
+    /// The separate command that measures this row, if the measurement takes longer than all other rows together.
     pub command: String,
 }
 
@@ -205,7 +209,7 @@ pub struct ComparedRow {
 pub struct ComparedRun {
     /// The measured system.
     pub system: String,
-    /// Whether verifiers, sentinel and actuator worked meanwhile.
+    /// Whether verifiers, sentinel and actuator were running, and not paused, during the run.
     pub all_awake: bool,
     /// Number of concurrent clients.
     pub clients: u16,
@@ -215,7 +219,7 @@ pub struct ComparedRun {
     pub operations: Decimal,
     /// Successful operations per second.
     pub operations_per_second: f64,
-    /// Without the processor time of the clients.
+    /// Successful operations per second of processor time. The processor time of the clients is not counted.
     pub operations_per_cpu_second: f64,
     /// The median time.
     pub p50_ms: f64,

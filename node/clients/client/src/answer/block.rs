@@ -1,4 +1,6 @@
-//! JSON answers about blocks: `block list`.
+//! The JSON answer of `block list`.
+//!
+//! A block is a named part of a repository, with checks of its own. A *ratified* block is part of the rules.
 
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +32,7 @@ pub struct ListedBlock {
     pub resolution_hash: Option<String>,
     /// The checks that it requires.
     pub checks: Vec<BlockCheck>,
-    /// Such as "3 of 4 required receipts are fresh".
+    /// The state of its checks in words, such as "3 of 4 required receipts are fresh".
     pub summary: String,
     /// The risk class.
     pub risk: Option<String>,
@@ -43,6 +45,6 @@ pub struct BlockCheck {
     pub name: String,
     /// The command of the check.
     pub command: String,
-    /// Digest of its receipt, if that is fresh.
+    /// Digest of the runner's receipt for this check. `None` if there is no fresh receipt.
     pub receipt: Option<String>,
 }

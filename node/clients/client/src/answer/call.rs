@@ -1,4 +1,7 @@
-//! The JSON answers about guarded calls.
+//! JSON answers of `effect` about guarded calls.
+//!
+//! An effector defines *actions*: named commands that it runs with its own credentials. A *guarded call* is one
+//! approved run of such an action.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +61,7 @@ pub struct Called {
 pub struct CheckedActions {
     /// The names of the actions.
     pub checked: Vec<String>,
-    /// What may do harm although it is valid.
+    /// Warnings about settings that are valid, but may do harm.
     #[serde(default)]
     pub warnings: Vec<String>,
 }

@@ -1,4 +1,10 @@
-//! The answer of `chaos`. Times that end in `at_ms` count from the beginning of the run.
+//! JSON answers of `chaos`, which injects faults into a running organism and then checks the journal's promises.
+//!
+//! A *promise* is a property that must hold under every fault. A run also lets REDs race against actions. Each such RED
+//! is aimed at a *gap*: the time between two steps of an action, such as PREPARE and COMMIT. A gap is named after the
+//! step that ends it.
+//!
+//! Members whose names end in `at_ms` count from the beginning of the run.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +29,7 @@ pub struct ChaosReport {
     pub nodes: u32,
     /// Duration of the run.
     pub duration_ms: Decimal,
-    /// The races between REDs and actions.
+    /// The results of the races between REDs and actions, for each gap between two steps of an action.
     pub gaps: Vec<ChaosGap>,
     /// The injected faults.
     pub faults: Vec<ChaosFault>,
@@ -41,10 +47,10 @@ pub struct ChaosReport {
     pub missions: Decimal,
     /// Number of backups.
     pub backups: Decimal,
-    /// How many programs of guarded calls have started.
+    /// How many times the program of a guarded call has started.
     #[serde(default)]
     pub calls: Decimal,
-    /// How many programs of promotions have started.
+    /// How many times the program that promotes a release has started.
     #[serde(default)]
     pub promotions: Decimal,
 }
@@ -60,14 +66,14 @@ pub struct ChaosPromise {
     pub state: String,
     /// How many cases were checked.
     pub checked: Decimal,
-    /// Where it was broken.
+    /// The cases in which the promise was broken.
     pub findings: Vec<String>,
 }
 
-/// The races in the gap before one step of a landing, call or promotion.
+/// The results of the races in one gap: the time just before one step of a landing, call or promotion.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosGap {
-    /// `authorize`, `prepare`, `commit`, `claim` or `move`.
+    /// The step that ends the gap: `authorize`, `prepare`, `commit`, `claim` or `move`.
     pub before: String,
     /// REDs that were aimed at this gap, and came before the step.
     pub red_won: Decimal,
@@ -84,17 +90,17 @@ pub struct ChaosFault {
     pub kind: String,
     /// The fault in words.
     pub description: String,
-    /// `goes_on`, `returns` or `stops`: what landings must do.
+    /// How landings must behave under this fault: `goes_on`, `returns` or `stops`.
     pub expected: String,
     /// When it began.
     pub begun_at_ms: Decimal,
     /// When it ended.
     pub ended_at_ms: Decimal,
-    /// From the order of this fault's RED until the actuator holds it.
+    /// If the fault includes a RED: the time from ordering the RED until the actuator blocks its scope.
     pub hold_ms: Option<Decimal>,
-    /// From that order until the latch.
+    /// The time from ordering that RED until the journal latches it.
     pub latch_ms: Option<Decimal>,
-    /// From the end of the fault until the next landing.
+    /// The time from the end of the fault until the next landing.
     pub next_landing_ms: Option<Decimal>,
     /// Number of elections.
     pub elections: Decimal,
@@ -107,15 +113,15 @@ pub struct ChaosRed {
     pub at_ms: Decimal,
     /// What the RED stops.
     pub scope: String,
-    /// The class of the action that it has raced: `land`, `external_effect` or `release_promote`.
+    /// The class of the action against which the RED has raced: `land`, `external_effect` or `release_promote`.
     pub against: Option<String>,
-    /// The gap at which it was aimed. `None` if its agent had frozen no intent.
+    /// The step before which the RED was meant to arrive. `None` if the agent had frozen no intent.
     pub aimed_before: Option<String>,
-    /// The gap in which it was latched. `None` if the action had ended.
+    /// The step before which the RED was latched. `None` if the action had already ended.
     pub latched_before: Option<String>,
-    /// From its order until the actuator holds it.
+    /// The time from ordering the RED until the actuator blocks its scope.
     pub hold_ms: Option<Decimal>,
-    /// From its order until the latch.
+    /// The time from ordering the RED until the journal latches it.
     pub latch_ms: Option<Decimal>,
 }
 
@@ -139,16 +145,16 @@ pub struct ChaosLanding {
     pub took_ms: Decimal,
     /// The branch.
     pub branch: String,
-    /// Why it has not landed. `None` if it has.
+    /// Why the commit has not landed. `None` if it has landed.
     pub failure: Option<String>,
 }
 
-/// `chaos --week`: what a team has done, and the faults.
+/// `chaos --week`: what a simulated team has done, and which promises were broken.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosWeek {
     /// `held` or `broken`.
     pub verdict: String,
-    /// The seed of the steps.
+    /// The seed from which the team's steps were generated.
     pub seed: Decimal,
     /// Number of steps that were made.
     pub steps: Decimal,
@@ -160,6 +166,6 @@ pub struct ChaosWeek {
     pub refusals: Decimal,
     /// Each broken promise.
     pub faults: Vec<String>,
-    /// The folder with the files of the run, which a fault keeps.
+    /// The folder with the files of the run. `None` if `faults` is empty, because the folder is then not kept.
     pub folder: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! JSON answers about named checks: `check show`.
+//! JSON answers about named checks: `check show` and `check log`. A *try* is one run of a check on a commit.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,8 @@ use super::Decimal;
 pub struct CommitChecks {
     /// Name of the repository.
     pub repository: String,
-    /// The commit. It is the built one, if the queue has checked that last.
+    /// The checked commit. If the latest check ran on a commit that the queue has built from the requested commit, this
+    /// is the built commit.
     pub commit: String,
     /// The tries, oldest first.
     pub tries: Vec<CheckTry>,
@@ -30,7 +31,7 @@ pub struct CheckTry {
     pub runner: Option<String>,
     /// What the runner has found.
     pub findings: Vec<String>,
-    /// `None` until the try has ended.
+    /// SHA-256 of the log. `None` until the try has ended.
     pub log_digest: Option<String>,
 }
 

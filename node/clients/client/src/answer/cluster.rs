@@ -1,4 +1,8 @@
-//! JSON answers about an organism and its processes: `init`, `dev`, `status`, `node new`, `node rejoin`, `console`.
+//! JSON answers about an organism and its processes: `init`, `dev`, `status`, `node new`, `node rejoin`, `found agree`,
+//! `found start` and `console`.
+//!
+//! A *party* is a process or person with an identity in the organism. A *build* is an executable, identified by its
+//! SHA-256. The *stop path* is the way that a RED takes from the sentinel to the actuator and the journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +40,7 @@ pub struct Running {
 /// `console`, `console watch` and `serve`: the server is listening.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Serving {
-    /// The address to open. It contains the key of a person's own console.
+    /// The address to open in a browser. For a person's own console, the address contains the access key.
     pub url: String,
 }
 
@@ -60,11 +64,11 @@ pub struct Process {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nothing is stopped, every repository can land, and a RED gets through.
+    /// Nothing is stopped, every repository can land, and a RED would take effect.
     Green,
     /// A RED is open, or something is latched, frozen or held.
     Stopped,
-    /// Nothing can land in some repository, or a RED would not get through.
+    /// Nothing can land in some repository, or a RED would not take effect.
     #[default]
     Unavailable,
 }
@@ -133,17 +137,18 @@ pub struct Status {
     /// The reasons for `state`, and what else needs attention. The worst comes first.
     #[serde(default)]
     pub problems: Vec<Problem>,
-    /// The history of the journal. 0 until a recovery begins another one.
+    /// Number of the journal's history. It is 0 until a recovery begins a new history.
     pub history: Decimal,
-    /// The act of the root that began the history. `None` in the first one.
+    /// The act of the root that began the history. `None` in the first history.
     pub begun_by: Option<Decimal>,
-    /// Age of the last backup on this machine. `None` if the configuration names no backup, or if there is none yet.
+    /// Age of the last backup on this machine. `None` if no backup is configured, or no backup exists yet.
     pub backup_age_ms: Option<Decimal>,
-    /// Age in milliseconds of the last backup that each subject has reported to the leader, by `role/name`. Unproven.
+    /// Age in milliseconds of the last backup that each subject has reported to the leader, by `role/name`. Nothing
+    /// proves these reports.
     #[serde(default)]
     pub reported_backups: BTreeMap<String, Decimal>,
-    /// The autonomy mode in force: who may decide which actions. Empty if no node shows it; the epochs, `feature_level`
-    /// and the counts are then unknown and 0.
+    /// The autonomy mode in force: who may decide which actions. Empty if no node reports the mode. The epochs,
+    /// `feature_level` and the counts are then unknown, and are given as 0.
     pub mode: String,
     /// The autonomy epoch.
     pub autonomy_epoch: Decimal,
@@ -164,7 +169,7 @@ pub struct Status {
     pub stop_path_age_ms: Option<Decimal>,
     /// Whether that test is recent enough for positive decisions.
     pub stop_path_proven: bool,
-    /// Latches and freezes that stop something, for people.
+    /// A text for people about each latch or freeze that stops something.
     pub stops: BTreeSet<String>,
     /// The rollbacks that stops have ordered.
     pub rollbacks: Vec<PendingRollback>,
@@ -172,7 +177,7 @@ pub struct Status {
     pub nodes: Vec<Node>,
     /// The sentinel and the actuator.
     pub parties: Vec<Pinned>,
-    /// Empty if the configuration has no address of a verifier.
+    /// Whether each verifier answers. Empty if the configuration has no address of a verifier.
     pub verifiers: Vec<AskedVerifier>,
     /// TLS certificates of the caller, of every process that answered, and of the subjects that have called the leader.
     pub certificates: Vec<Certificate>,
@@ -183,7 +188,8 @@ pub struct Status {
     /// For each named check, a sentence that says how it protects its tests.
     #[serde(default)]
     pub protections: Vec<String>,
-    /// The nodes, verifiers, sentinel and actuator that share a server, by its address. Only an operator knows all addresses.
+    /// The nodes, verifiers, sentinel and actuator that share a server, by the server's address. Only an operator's
+    /// configuration has all addresses.
     #[serde(default)]
     pub shared_servers: BTreeMap<String, Vec<String>>,
     /// Where a repository differs from the journal, or may come to differ.
@@ -197,7 +203,7 @@ pub struct Status {
     pub unlisted_builds: Vec<UnlistedBuild>,
 }
 
-/// A party whose build is not in its list.
+/// A party whose build is not in the roster's list of approved builds for its role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UnlistedBuild {
     /// `node`, `verifier`, `gate` (also an effector), `runner`, `brain` or `agent` (a worker or reviewer).
@@ -206,7 +212,8 @@ pub struct UnlistedBuild {
     pub name: String,
     /// SHA-256 of its program.
     pub build_id: String,
-    /// False if the roster has only the digest of a list, which may contain the build.
+    /// Whether the build is certainly unlisted. False if the roster has only the digest of the list, so that the list
+    /// may still contain the build.
     pub is_certain: bool,
 }
 
@@ -215,7 +222,7 @@ pub struct UnlistedBuild {
 pub struct AskedVerifier {
     /// Name of the verifier.
     pub name: String,
-    /// Why it does not answer. Empty if it does.
+    /// Why the verifier does not answer. Empty if it answers.
     pub note: String,
 }
 
@@ -224,7 +231,7 @@ pub struct AskedVerifier {
 pub struct Certificate {
     /// `role/name`.
     pub holder: String,
-    /// Milliseconds since 1970.
+    /// When the certificate expires, in milliseconds since 1970.
     pub expires_at_ms: Decimal,
     /// What the operators must do about it, or empty.
     pub note: String,
@@ -281,15 +288,15 @@ pub struct Node {
     /// Why the node did not answer, or why it is in quarantine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<String>,
-    /// Whether the node has missed a recovery. Nothing that it shows counts.
+    /// Whether the node has missed a recovery. If so, what it reports is about an earlier history, and is ignored.
     pub earlier_history: bool,
     /// Its Raft role, or `quarantined`.
     pub role: String,
-    /// The node's seat in its own latest roster.
+    /// The node's seat in the latest roster that it has applied: `voter`, `learner`, `returning` or `outside`.
     pub standing: String,
     /// The next membership change that Raft needs to match the roster, according to the leader.
     pub membership: String,
-    /// The leader that it knows.
+    /// The current leader, as far as this node knows.
     pub leader: String,
     /// The Raft term.
     pub term: Decimal,
@@ -307,19 +314,20 @@ pub struct Node {
     pub witnesses_missing: bool,
     /// State time, in milliseconds since 1970.
     pub state_time_ms: Decimal,
-    /// Its clock minus state time. It may be negative, and grows between ticks.
+    /// The node's clock minus state time. The difference may be negative, and grows between ticks.
     pub clock_skew_ms: Decimal<i64>,
     /// Whether its clock is close enough to state time.
     pub clock_fit: bool,
-    /// REDs that the node has received, but the journal has not latched yet.
+    /// Number of REDs that the node has received, but the journal has not latched yet.
     pub held_reds: Decimal,
     /// Why the node no longer signs the journal. Empty if it still does.
     pub degraded: String,
-    /// What to do about the node's disk or archive folder, and for which nodes a restored one waits. Empty if nothing.
+    /// What operators must do about the node's disk or archive folder. After a recovery, it also names the nodes that
+    /// must still be restored. Empty if there is nothing to do.
     pub disk: String,
     /// SHA-256 of its program.
     pub build_id: String,
-    /// What its program prints for `--version`. Empty if that is release 1.0.0 or earlier.
+    /// What its program prints for `--version`. Empty if the program is release 1.0.0 or earlier.
     #[serde(default)]
     pub version: String,
     /// Digest of the replicated state.
@@ -335,7 +343,7 @@ pub struct FoundingAnswer {
     pub organism: String,
     /// The fingerprint of the bundle.
     pub bundle: String,
-    /// Who has agreed or begun, for example `person/anna`.
+    /// The party that has agreed, or has started the journal, for example `person/anna`.
     pub party: String,
     /// Whether the journal has begun.
     pub begun: bool,

@@ -1,5 +1,10 @@
 //! A leaf of the journal in JSON: printed by `journal tail`, and part of `intent show` and `receipt verify`.
 //!
+//! Each variant of `EventView` shows one kind of event. A typical action writes these events in order: `Frozen` (the
+//! intent is stored), `Authorized`, `Prepared`, `Committed`, `EffectClaimed` and `EffectReported`. A *transaction*
+//! carries a decided intent from PREPARE on. The events whose names begin with `Safety` are the steps by which the
+//! actuator completes a stop. A *ground* is a numbered reason why a scope stays stopped until persons reset it.
+//!
 //! Digests and ids are hexadecimal. `old`, `new` and `head` are heads of a resource, for example commits of a branch.
 
 use serde::{Deserialize, Serialize};
@@ -76,7 +81,7 @@ pub enum EventView {
         old: Option<String>,
         /// The head after the change.
         new: Option<String>,
-        /// A guarded call: its action, arguments, inputs and definition.
+        /// Only for a guarded call: its action, arguments, inputs and definition.
         call: Option<String>,
         /// The id under which the journal knows the request.
         event_id: String,
@@ -85,7 +90,7 @@ pub enum EventView {
         /// The landing request that the agent has signed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         request: Option<String>,
-        /// The forge account that has asked, and the subject as which it asks.
+        /// The forge account that has asked for the landing, and the subject to which the account is mapped.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         asker: Option<String>,
         /// The review in which persons have approved this change.
@@ -105,7 +110,7 @@ pub enum EventView {
         /// The persons who have decided.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         approvers: Option<String>,
-        /// How many verifiers have signed that the commit is the approved change.
+        /// How many verifiers have signed that the commit makes the change that persons approved in a review.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         confirmations: Option<u32>,
     },
@@ -153,7 +158,7 @@ pub enum EventView {
         transaction: String,
         /// The commit marker: a number that grows with each COMMIT.
         marker: Decimal,
-        /// The key of the claim.
+        /// The key by which a repetition of this claim is recognized.
         effect_key: String,
     },
     /// An executor has reported an outcome.
@@ -167,12 +172,12 @@ pub enum EventView {
         /// The executor's reason.
         #[serde(default)]
         detail: String,
-        /// Only for a guarded call whose program the effector has seen end.
+        /// The program's exit code. Only for a guarded call, and only if the effector has seen the program end.
         exit_code: Option<u32>,
         /// SHA-256 of the program's whole output.
         output_digest: Option<String>,
     },
-    /// A stop came before an effect.
+    /// A stop has prevented a committed effect.
     EffectWithheld {
         /// Id of the transaction.
         transaction: String,
@@ -185,11 +190,12 @@ pub enum EventView {
         latch: Decimal,
         /// Number of the RED in the sentinel's outbox.
         outbox_epoch: Decimal,
-        /// Whether all earlier REDs are in the journal: `Next`, or else `Early`, `Broken` or `Unreadable`.
+        /// How the RED fits into the chain of REDs. `Next` means that all earlier REDs are in the journal. The other
+        /// values are `Early`, `Broken` and `Unreadable`.
         chain: String,
         /// When it was latched.
         latched_at: String,
-        /// Number, cause and scopes of the freeze.
+        /// Number, cause and scopes of the stop.
         ground: String,
     },
     /// A RED has joined the chain of earlier REDs.
@@ -329,21 +335,21 @@ pub enum EventView {
         /// Version of the roster.
         roster_epoch: Decimal,
     },
-    /// The verifiers' group key no longer counts.
+    /// The verifiers' group key has become invalid.
     QuorumKeyVoided {
         /// Epoch of the verifiers' group key.
         key_epoch: Decimal,
     },
     /// Persons have reset a stop.
     GroundsReset {
-        /// The grounds that were reset.
+        /// The grounds, or numbered stops, that were reset.
         grounds: String,
     },
     /// The journal has applied an act of the root.
     RootActed {
         /// Number of the act of the root.
         act: Decimal,
-        /// The ground that the act has left, or `none`.
+        /// The stop that the act has caused, or `none`.
         ground: String,
     },
     /// The feature level has risen.
@@ -362,7 +368,7 @@ pub enum EventView {
     },
     /// A test pulse has passed the stop path.
     StopPathProven {
-        /// The time for which the proof holds.
+        /// The time as of which the stop path is known to work.
         as_of: String,
     },
     /// A stop has ordered a rollback.
@@ -385,7 +391,7 @@ pub enum EventView {
         /// Number of the start.
         boot: Decimal,
     },
-    /// A person has approved.
+    /// A person has approved an intent.
     ApprovalRecorded {
         /// Digest of the intent.
         intent: String,
@@ -394,7 +400,7 @@ pub enum EventView {
         /// Id of the challenge that the person signs.
         challenge: String,
     },
-    /// A person has declined.
+    /// A person has declined an intent.
     DeclineRecorded {
         /// Digest of the intent.
         intent: String,
@@ -425,16 +431,16 @@ pub enum EventView {
     },
     /// The records of ended missions are written.
     MissionsRecorded {
-        /// Of how many ended missions people can read the record.
+        /// Number of ended missions that have a record for people.
         records: Decimal,
-        /// Who has written them.
+        /// Who has written the records.
         by: String,
     },
     /// A change to the organism has ended an intent.
     Voided {
         /// Digest of the intent.
         intent: String,
-        /// The change to the organism that has ended the intent.
+        /// Id of the transaction that has changed the organism.
         transaction: String,
     },
     /// Persons have added a repository.
@@ -446,7 +452,7 @@ pub enum EventView {
     },
     /// A named check was requested.
     CheckRequested {
-        /// All tries of one check on one commit and base have the same id.
+        /// Id of the job. All tries of one check on one commit and base have the same id.
         job: String,
         /// Name of the repository.
         repository: String,
@@ -474,7 +480,7 @@ pub enum EventView {
         moved: Vec<String>,
         /// How the protection is weakened, or empty.
         weakness: String,
-        /// Why the git gate cannot tell, or empty.
+        /// Why the git gate cannot tell the state of the repository, or empty.
         unknown: String,
     },
     /// A landing request has changed.
@@ -493,7 +499,8 @@ pub enum EventView {
     },
     /// The journal has recorded evidence for autonomy or for a release.
     Evidence {
-        /// `request`, `measure`, `mark_wrong`, `seal`, `reveal`, `gate`, `review`, `order_build`, `build` or `fail_build`.
+        /// The kind of entry: `request`, `measure`, `mark_wrong`, `seal`, `reveal`, `gate`, `review`, `order_build`,
+        /// `build` or `fail_build`.
         act: String,
         /// Who has acted.
         by: String,

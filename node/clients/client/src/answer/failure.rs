@@ -1,4 +1,4 @@
-//! A failure in JSON.
+//! The JSON object that a command prints with `-o json` if it fails, and its conversion from a `Failure`.
 
 use redlatch_base::exit::ExitCode;
 use serde::{Deserialize, Serialize};
@@ -23,19 +23,20 @@ pub struct FailureView {
     pub cause: String,
     /// What to do, for people.
     pub hint: Option<String>,
-    /// The id under which the journal may have the request. For `red raise` it is the order id.
+    /// The event id of the request, which the journal may have accepted. For `red raise`, this is the order id.
     pub event_id: Option<String>,
-    /// Whether the same command line may succeed later and cannot have a second effect. If an outage leaves it `false`,
-    /// the hint says how to repeat the command.
+    /// Whether the same command line may succeed later and cannot have a second effect. If this member is `false` after
+    /// an outage, the hint says how to repeat the command.
     pub retry_is_safe: bool,
-    /// Whether a check has run and failed. `code` is then `check_missing`, as for a check that has not run.
+    /// Whether a check has run and failed. `code` cannot tell this, because it is `check_missing` both for a failed
+    /// check and for a check that has not run.
     #[serde(default)]
     pub check_failed: bool,
 }
 
 impl From<&Failure> for Failed {
     fn from(failure: &Failure) -> Failed {
-        let word = match failure.code {
+        let exit_word = match failure.code {
             ExitCode::Ok | ExitCode::Error => "error",
             ExitCode::Usage => "usage",
             ExitCode::Refused => "refused",
@@ -43,7 +44,7 @@ impl From<&Failure> for Failed {
             ExitCode::Indeterminate => "indeterminate",
         };
         let error = FailureView {
-            code: failure.refusal.map_or(word, |it| it.code()).to_owned(),
+            code: failure.refusal.map_or(exit_word, |it| it.code()).to_owned(),
             exit_code: (failure.code as u8).into(),
             cause: failure.text.clone(),
             hint: failure.hint.clone(),

@@ -1,4 +1,7 @@
 //! JSON answers about the founding of a production organism: `enrol`, `found plan`, `found sign`.
+//!
+//! Each party (a process or a person) first *enrols*: it generates its keys, and writes the public keys to a file.
+//! `found plan` combines these files into a plan, and the root signs the plan with `found sign`.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +12,7 @@ pub struct Enrolled {
     pub party: String,
     /// The public file.
     pub file: String,
-    /// A short text over the file's content, which two people compare by voice.
+    /// A short hash of the file's content. Two people compare it by reading it aloud.
     pub fingerprint: String,
 }
 
@@ -22,13 +25,13 @@ pub struct FoundingPlan {
     pub parties: Vec<EnrolledParty>,
     /// What must change before the plan can be signed.
     pub problems: Vec<String>,
-    /// Weaknesses that do not prevent the signature.
+    /// Weaknesses that do not prevent signing the plan.
     pub warnings: Vec<String>,
-    /// The parties with hosts of their own.
+    /// Which of the parties with their own hosts may be missing.
     pub hosts: Missing,
-    /// The failure domains of the hosts.
+    /// Which failure domains may be missing.
     pub domains: Missing,
-    /// The persons who decide.
+    /// Which persons may be missing.
     pub persons: Missing,
 }
 
@@ -41,17 +44,17 @@ pub struct EnrolledParty {
     pub fingerprint: String,
 }
 
-/// Whether the others can decide without a single one.
+/// Divides the hosts, failure domains or persons by whether the organism can still decide if one of them is missing.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Missing {
-    /// Any single one of these may be missing.
+    /// The organism can still decide if any single one of these is missing.
     pub may_be_missing: Vec<String>,
-    /// Without any one of these nothing is decided.
+    /// The organism decides nothing if any one of these is missing.
     pub needed: Vec<String>,
 }
 
 impl Missing {
-    /// Says which single one of a kind may be missing.
+    /// Returns both lists as one sentence for people. `kind` is the noun for one entry, such as "person".
     pub fn sentence(&self, kind: &str) -> String {
         let spare = self.may_be_missing.join(", ");
         let needed = self.needed.join(", ");
@@ -72,7 +75,7 @@ pub struct SignedFounding {
     pub organism: String,
     /// Public key of the root.
     pub root: String,
-    /// The bundle, or the folder with the requests for certificates.
+    /// Path of the bundle, or of the folder with the requests for certificates.
     pub file: String,
     /// What people compare when they install the bundle. `None` without a bundle.
     pub fingerprint: Option<String>,

@@ -1,5 +1,8 @@
-//! JSON answers about the current rules (`governance`, `key status`) and about acts of the offline root (`root draft`,
-//! `root sign`, `root bring`).
+//! JSON answers about the current rules (`governance`, `key status`), about changes of members and builds (`admit`,
+//! `key reset`, `upgrade check`), and about acts of the offline root (`root draft`, `root sign`, `root bring`).
+//!
+//! Each type whose name begins with `Governed` is a part of the answer of `governance`. A *build* is an executable,
+//! identified by its SHA-256.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +31,9 @@ pub struct Governed {
     pub grants: Vec<GovernedGrant>,
     /// The keys of persons.
     pub human_keys: Vec<GovernedKey>,
-    /// Why scopes are frozen.
+    /// The reasons why scopes are stopped.
     pub grounds: Vec<GovernedGround>,
-    /// Who can decide about the organism.
+    /// The persons who can decide changes to the organism.
     pub deciders: Vec<GovernedDecider>,
     /// The repositories that persons have added.
     pub repositories: Vec<GovernedRepository>,
@@ -50,7 +53,7 @@ pub struct GovernedOwners {
     pub resource: Option<String>,
     /// How many owners must approve.
     pub approvals: Decimal,
-    /// The owners. If empty, the files have none.
+    /// The owners. If the list is empty, the matching files have no owner.
     pub persons: Vec<String>,
 }
 
@@ -79,20 +82,20 @@ pub struct Admitted {
 /// `upgrade check`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Upgrade {
-    /// The level in force.
+    /// The feature level in force.
     pub feature_level: Decimal,
-    /// The highest level of this tool.
+    /// The highest feature level that this tool supports.
     pub supported_level: Decimal,
     /// What each party runs.
     pub parties: Vec<PartyBuild>,
-    /// The roster's list of builds for nodes. Empty without a list.
+    /// The roster's list of builds for nodes. Empty if the roster has no such list.
     pub node_builds: Vec<String>,
     /// The same for verifiers.
     pub verifier_builds: Vec<String>,
     /// The same for git gates, effectors, runners and brains.
     #[serde(default)]
     pub service_builds: Vec<String>,
-    /// What is in the way.
+    /// What prevents the upgrade.
     pub obstacles: Vec<String>,
     /// What to do next.
     pub next: String,
@@ -121,7 +124,7 @@ pub struct ReleasedBuilds {
     pub builds: BTreeMap<String, Vec<String>>,
     /// The SHA-256 of each package, by the name of its file.
     pub packages: BTreeMap<String, String>,
-    /// The compared packages that are not the release's. `None` if no folder was compared.
+    /// The packages in the compared folder that differ from the release. `None` if no folder was compared.
     pub differing_packages: Option<Vec<String>>,
 }
 
@@ -129,7 +132,7 @@ impl ReleasedBuilds {
     /// The programs that share the roster's list for services. Git gates and effectors run the tool.
     pub const SERVICES: [&'static str; 3] = ["tool", "runner", "brain"];
 
-    /// The builds for one role.
+    /// The SHA-256 of each released build of one program. `role` is a key of `builds`.
     pub fn of_role(&self, role: &str) -> &[String] {
         self.builds.get(role).map_or(&[], Vec::as_slice)
     }
@@ -140,9 +143,10 @@ impl ReleasedBuilds {
 pub struct PartyBuild {
     /// Role and name, such as `node/n1`.
     pub party: String,
-    /// Empty if the party does not say.
+    /// SHA-256 of its program. Empty if the party does not report it.
     pub build_id: String,
-    /// The highest level of its build, or 0 for a level below 9. `None` if it does not answer.
+    /// The highest feature level that its build supports, or 0 for a level below 9. `None` if the party does not
+    /// answer.
     pub supported_level: Option<Decimal>,
     /// Why it does not answer, or how it differs from its pins.
     pub note: String,
@@ -172,7 +176,7 @@ pub struct SeatedVerifier {
     pub domain: String,
     /// The public key of its votes.
     pub vote_key: String,
-    /// Whether the other three verifiers could decide without this one.
+    /// Whether the other three verifiers could decide without this verifier.
     pub may_be_down: bool,
 }
 
@@ -200,7 +204,7 @@ pub struct GovernedSubject {
     pub person: Option<String>,
     /// Whether it is revoked.
     pub revoked: bool,
-    /// When its admission ends. `None` if it has a certificate of the authority.
+    /// When its admission ends. `None` if the subject has a certificate of the certificate authority instead.
     pub admitted_until: Option<String>,
 }
 
@@ -227,7 +231,7 @@ pub struct GovernedGrant {
     pub resources: Vec<String>,
     /// How many actions it allows a day.
     pub daily_budget: Option<Decimal>,
-    /// The tier that a restoration can give back.
+    /// If a reset has lowered the grant: the earlier tier, which persons can restore.
     pub restorable_tier: Option<String>,
 }
 
@@ -248,7 +252,7 @@ pub struct GovernedKey {
     pub revoked: bool,
 }
 
-/// A person who can approve, or who is the only one who can propose.
+/// A person who can approve changes, or who is the only person who can propose them.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedDecider {
     /// Name of the person.
@@ -282,8 +286,8 @@ pub struct DraftedAct {
     /// The new enrolments of the replaced parties.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<EnrolledParty>,
-    /// In a recovery: the other parties that the act must replace: silent verifiers, unless they return, or all
-    /// survivors if no node survives.
+    /// Only in a recovery: further parties that the act must replace. These are the verifiers that do not answer,
+    /// unless they return. If no node survives, they are all surviving parties.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub must_replace: Vec<String>,
 }
@@ -307,7 +311,7 @@ pub struct SignedAct {
 pub struct ResetKeys {
     /// The new keys: a verifier's vote key and witness key, or the sentinel's signing key.
     pub keys: Vec<NewKey>,
-    /// The data folder. Its old content is beside it, with the ending `.old`.
+    /// The data folder. Its old content is in a folder beside it, whose name ends in `.old`.
     pub data: String,
 }
 

@@ -48,7 +48,7 @@ impl Severity {
 pub struct Trouble {
     /// How urgent it is.
     pub severity: Severity,
-    /// The configuration or the peer that it is about.
+    /// The configuration or the peer that the finding is about.
     pub place: String,
     /// What is wrong.
     pub what: String,
@@ -63,11 +63,11 @@ pub struct AskedPeer {
     pub name: String,
     /// The address at which the tool has asked it.
     pub address: String,
-    /// Whether it answered, and both ends accepted each other's certificates.
+    /// Whether the process answered, and both ends accepted each other's certificates.
     pub answered: bool,
-    /// SHA-256 of its program, if it says so.
+    /// SHA-256 of its program, if the process reports it.
     pub build_id: Option<String>,
-    /// Its clock minus the clock of this host, if it says so.
+    /// Its clock minus the clock of this host, if the process reports its time.
     pub clock_skew_ms: Option<Decimal<i64>>,
 }
 
@@ -83,7 +83,7 @@ pub struct IssuedCertificates {
 pub struct IssuedCertificate {
     /// Role and name, such as `node/n1`.
     pub party: String,
-    /// Fingerprint of the party's enrolment. Its host must show the same one.
+    /// Fingerprint of the party's enrolment. The party's host must show the same fingerprint.
     pub fingerprint: String,
     /// Path of the written file.
     pub file: String,
@@ -96,8 +96,8 @@ pub struct InstalledCertificate {
     pub holder: String,
     /// The replaced files.
     pub files: Vec<String>,
-    /// Milliseconds since 1970.
+    /// When the certificate expires, in milliseconds since 1970.
     pub expires_at_ms: Decimal,
-    /// Commands that make the running processes use it.
+    /// Commands that make the running processes use the new certificate.
     pub reload: Vec<String>,
 }

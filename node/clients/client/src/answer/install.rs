@@ -1,4 +1,4 @@
-//! The answer of `redlatch install`.
+//! JSON answers of the commands that set up a party or its tools: `install`, `join`, `invite` and `attach`.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +13,12 @@ pub struct InstalledParty {
     pub fingerprint: String,
     /// The folder with the party's files.
     pub folder: String,
-    /// Files that this run has written, relative to the folder. Empty for a repeat.
+    /// Files that this run has written, relative to the folder. Empty if the run only repeats an installation.
     pub written: Vec<String>,
-    /// Configuration files that a person has changed. The new version is beside each, with the ending `.new`.
+    /// Configuration files that were kept, because a person has changed them. The new version of each file is beside
+    /// it, with the ending `.new`.
     pub kept: Vec<String>,
-    /// Whether the process accepts its configuration. `None` if the program is not on this host.
+    /// Whether the party's program accepts its configuration. `None` if the program is not on this host.
     pub checked: Option<bool>,
 }
 
@@ -26,7 +27,7 @@ pub struct InstalledParty {
 pub struct Invited {
     /// Role and name, for example `agent/sam`.
     pub party: String,
-    /// The link. It works once.
+    /// The invitation link. It works once.
     pub link: String,
     /// When an unused link expires.
     pub expires_at: String,
@@ -35,7 +36,7 @@ pub struct Invited {
 /// `attach`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attached {
-    /// The agent's host program.
+    /// The program in which the agent runs.
     pub host: String,
     /// The files that were written or removed, below the project's root.
     pub changed: Vec<String>,

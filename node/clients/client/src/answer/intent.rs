@@ -11,7 +11,7 @@ use super::Decimal;
 /// `intent freeze` and `intent withdraw`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Submitted {
-    /// `frozen` or `withdrawn`.
+    /// What has happened to the intent: `frozen` or `withdrawn`.
     pub result: String,
     /// Digest of the intent.
     #[serde(with = "super::as_text")]
@@ -21,30 +21,30 @@ pub struct Submitted {
     pub event_id: EventId,
     /// Position of the new leaf. `None` for a repeated command, which writes no leaf.
     pub position: Option<Decimal>,
-    /// Raft's term of the command. `None` if the command was not sent again.
+    /// The Raft term of the command. `None` if this run repeats a command, and did not need to send it again.
     pub term: Option<Decimal>,
-    /// Raft's index of the command. `None` if the command was not sent again.
+    /// The Raft index of the command. `None` in the same case as `term`.
     pub index: Option<Decimal>,
 }
 
 /// `intent list`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveIntents {
-    /// The latest freeze first.
+    /// The intents. The most recently frozen intent comes first.
     pub intents: Vec<LiveIntent>,
-    /// Whether older intents may be missing, because a node of an earlier build has answered.
+    /// Whether older intents may be missing, because the answering node runs an earlier build.
     #[serde(default)]
     pub is_cut: bool,
 }
 
-/// An intent that is not over.
+/// An intent that has not ended.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveIntent {
     /// Digest of the intent.
     pub intent: String,
     /// `frozen`, `authorized`, `prepared` or `committed`. `void` if it can never commit.
     pub stage: String,
-    /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
+    /// Who decides: `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
     /// The class of the action, such as `land`.
     pub action: String,
@@ -62,7 +62,7 @@ pub struct LiveIntent {
     pub required: u32,
     /// The persons who have declined.
     pub decliners: Vec<String>,
-    /// The persons whose approval would still help. `null` if the node is too old to tell.
+    /// The persons whose approval would still help. `null` if the node's build is too old to report them.
     pub awaited: Option<Vec<String>>,
     /// When it expires.
     pub expires_at: String,
@@ -74,7 +74,7 @@ pub struct Proposed {
     /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
-    /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
+    /// Who decides: `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
     /// The id under which the journal knows the request.
     #[serde(with = "super::as_text")]
@@ -90,7 +90,8 @@ pub struct Approved {
     pub approver: String,
     /// Id of the journal's challenge, which the person has signed.
     pub challenge: String,
-    /// `committed`, `approved` for a review, or `in_force` for a change to the organism that has no delay.
+    /// The stage that the intent has reached: usually `committed`. A review is `approved`, and a change to the organism
+    /// is `in_force` if it has no delay.
     pub stage: String,
     /// Position of the leaf in the journal.
     pub position: Decimal,
@@ -145,11 +146,12 @@ pub struct NewKey {
 pub struct Claimed {
     /// Digest of the intent.
     pub intent: String,
-    /// The fencing token is the history followed by the marker.
+    /// Number of the journal's history. This number, followed by `marker`, is the fencing token.
     pub history: Decimal,
     /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
-    /// The same for each repetition of the claim, so that the resource can recognize one. Random with `--once`.
+    /// A key that stays the same if the claim is repeated, so that the resource can recognize a repetition. With
+    /// `--once`, the key is random.
     pub effect_key: String,
     /// Realm and path of the resource, with a blank between them.
     pub resource: String,
@@ -228,7 +230,7 @@ pub struct Attested {
     pub verdict: String,
     /// What the runner has found.
     pub findings: Vec<String>,
-    /// `None` if the command was stopped or killed.
+    /// The command's exit code. `None` if the command was stopped or killed.
     pub exit_code: Option<u32>,
     /// SHA-256 of the receipt file.
     pub digest: String,
@@ -245,14 +247,14 @@ pub struct Attested {
 pub struct OpenClaims {
     /// Number of claims without an outcome.
     pub open: u32,
-    /// Rollbacks that a stop ordered and that are not done.
+    /// Number of rollbacks that a stop ordered and that are not done.
     pub not_undone: u32,
 }
 
 /// `gate claims`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GateClaims {
-    /// The open and the lost claims.
+    /// The claims that have no outcome yet, and the claims that the journal has lost.
     pub claims: Vec<GateClaim>,
 }
 
@@ -267,7 +269,7 @@ pub struct GateClaim {
     pub old: String,
     /// The head after the change.
     pub new: String,
-    /// The ref's commit when the git gate noticed the loss.
+    /// For a lost claim: the ref's commit when the git gate noticed the loss.
     pub head: Option<String>,
     /// Digest of the intent.
     pub intent: String,

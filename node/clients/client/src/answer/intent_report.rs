@@ -1,4 +1,6 @@
 //! The JSON answer of `intent show`: what happened to an intent, and why.
+//!
+//! A part of the answer is *proven* if a journal receipt backs it. The other parts are only what one node reports.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,13 +25,13 @@ pub struct IntentReport {
     pub proposer: String,
     /// The subject that carries out the effect.
     pub executor: Option<String>,
-    /// The decision, or how far it has come.
+    /// The decision, or its progress so far.
     pub decision: Decision,
-    /// What the verifiers advise the persons who decide. Not proven.
+    /// The verifiers' advice to the persons who decide. No receipt proves it.
     pub advice: Vec<Advice>,
-    /// How earlier intents for the same commit have ended, while persons decide. Not proven.
+    /// Only while persons decide: how earlier intents for the same commit have ended. No receipt proves this.
     pub earlier: Vec<String>,
-    /// The last result and the tries of each named check, while persons decide. A node reports them.
+    /// Only while persons decide: the last result and the tries of each named check, as a node reports them.
     pub checks: Vec<String>,
     /// What a decision still needs. Empty once the intent is decided.
     pub missing: Vec<String>,
@@ -52,9 +54,9 @@ pub struct IntentLeaf {
 /// The decision, or its current state.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Decision {
-    /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
+    /// Who decides: `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
-    /// Whether a receipt proves the decision. Otherwise one node reported it.
+    /// Whether a receipt proves the decision. If not, the decision is only one node's report.
     pub proven: bool,
     /// The sentinel's verdict.
     pub sentinel: Sentinel,
@@ -90,7 +92,7 @@ pub struct Vote {
     pub failure_domain: String,
     /// The state of the vote in one word, as listed in docs/reference/output.md.
     pub state: String,
-    /// `APPROVE` or `REJECT`, once the vote is opened.
+    /// `APPROVE` or `REJECT`, once the verifier has revealed its sealed vote.
     pub verdict: Option<String>,
     /// Refusal code, if the verifier refused to vote.
     pub refusal: Option<String>,
@@ -98,7 +100,7 @@ pub struct Vote {
     pub findings: Vec<Finding>,
 }
 
-/// What one verifier would vote on an intent that persons decide.
+/// How one verifier would vote. It is only advice, because persons decide this intent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Advice {
     /// Name of the verifier.

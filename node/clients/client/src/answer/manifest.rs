@@ -1,4 +1,6 @@
-//! The JSON answer of `manifest`.
+//! The JSON answer of `manifest`: facts about the organism, each with its source and age, and the connected agents.
+//!
+//! The manifest of a release is a different thing, and is in `release.rs`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

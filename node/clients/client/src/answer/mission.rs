@@ -1,4 +1,8 @@
-//! JSON answers of `mission`. Missions are written `m7`.
+//! JSON answers of `mission`. A mission is named by its number, such as `m7`.
+//!
+//! A *contract* is a step or branch of a mission, together with the way to prove it. A *place* is a repository or host
+//! that the mission may use. After a mission has ended, `mission export` writes its *record for people* into a folder.
+//! A *carry-forward* is a set of notes that one mission leaves for a later mission.
 
 use redlatch_types::MissionNumber;
 use serde::{Deserialize, Serialize};
@@ -11,11 +15,11 @@ pub struct MissionChanged {
     /// The mission, such as `m7`.
     #[serde(with = "super::as_mission")]
     pub mission: MissionNumber,
-    /// What the command did, for example `claimed`. `closing` or `asked` if an end must wait.
+    /// What the command did, for example `claimed`. `closing` or `asked` if the mission cannot end at once.
     pub result: String,
     /// Number of the event in its mission.
     pub head: Decimal,
-    /// `None` for commands of runners and persons.
+    /// The id under which the journal knows the request. `None` for commands of runners and persons.
     pub event_id: Option<String>,
 }
 
@@ -24,7 +28,7 @@ pub struct MissionChanged {
 pub struct LiveMissions {
     /// The missions that have not ended.
     pub missions: Vec<LiveMission>,
-    /// How many missions have ended without a record for people.
+    /// How many ended missions still lack the record that `mission export` writes.
     pub pending_records: Decimal,
 }
 
@@ -37,7 +41,7 @@ pub struct LiveMission {
     pub goal: String,
     /// Name of the agent.
     pub agent: String,
-    /// Whether it holds the slot, which a mission needs to be open.
+    /// Whether it holds the slot. Only the mission that holds the slot is open.
     pub has_slot: bool,
     /// Its place among the missions that wait for the slot. `None` if it does not wait.
     pub queue: Option<Decimal>,
@@ -47,7 +51,7 @@ pub struct LiveMission {
     pub proven_steps: Decimal,
     /// What the mission waits for.
     pub next: String,
-    /// Code of the reason why it makes no step. `None` if nothing stops it.
+    /// Code of the reason why the mission cannot advance. `None` if nothing stops it.
     pub stopped_by: Option<String>,
 }
 
@@ -61,25 +65,25 @@ pub struct NextStep {
     /// What the mission waits for: `ready`, `confirm`, `wait`, `prepare`, `unready`, `land`, `claim`, `verify`,
     /// `judge`, `advance`, `resolve`, `panel`, `run`, `clean` or `complete`.
     pub next: String,
-    /// Subjects who can do that. Empty if the journal does it.
+    /// The subjects who can take this next step. Empty if the journal takes it.
     pub who: Vec<String>,
-    /// Code of the reason why it makes no step. `None` if nothing stops it.
+    /// Code of the reason why the mission cannot advance. `None` if nothing stops it.
     pub stopped_by: Option<String>,
     /// The current step or branch. `None` if there is none.
     pub contract: Option<MissionContract>,
     /// What the agent has claimed: a commit, a text for the judge, or a digest. `None` if it has claimed nothing.
     pub claimed: Option<String>,
-    /// The person who said no last, and the reason. `None` if the agent has acted on it.
+    /// The person who declined last, and the reason. `None` once the agent has acted on the decline.
     pub declined: Option<String>,
-    /// Why the last claim does not hold, as a runner has signed it. `None` if no runner has refuted it.
+    /// A runner's signed reason why the last claim is false. `None` if no runner has refuted the claim.
     pub failed: Option<String>,
-    /// When an agent has acted last. RFC 3339 in UTC.
+    /// Time of an agent's last action, in RFC 3339 and UTC.
     pub waiting_since: Option<String>,
     /// The command to run. `None` if the journal goes on by itself.
     pub command: Option<String>,
     /// The last run. `None` before the first one.
     pub run: Option<MissionRun>,
-    /// The approved notes of an earlier mission, after its name.
+    /// The name of an earlier mission, followed by the approved notes that it has left for this mission.
     pub received: Option<String>,
     /// The panel's decision, and the last debriefs and findings about the current work.
     #[serde(default)]
@@ -91,13 +95,13 @@ pub struct NextStep {
 /// What a live mission waits for.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MissionWait {
-    /// One sentence that says who must do what. It has no text of an agent or a program.
+    /// One sentence that says who must do what. It contains no text that an agent or a program wrote.
     pub text: String,
     /// Why the awaited services are not ready or have failed, in their own words.
     pub reasons: Vec<String>,
     /// The persons who can still approve its landing or promotion. Empty if it waits for something else.
     pub deciders: Vec<String>,
-    /// The command of the person who must act. `None` if the mission needs no person now.
+    /// The command that a person must run. `None` if the mission needs no person now.
     pub command: Option<String>,
 }
 
@@ -122,7 +126,7 @@ pub struct MissionContract {
     pub method: String,
     /// Repository or host of the target.
     pub place: String,
-    /// What the method runs, moves or reads.
+    /// The target: what the method of proof runs, moves or reads.
     pub target: String,
     /// The result that proves it.
     pub expected: String,
@@ -132,7 +136,7 @@ pub struct MissionContract {
     pub proven: bool,
     /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
     pub task: Option<String>,
-    /// What the confirmation freezes about workers, panel and deadline.
+    /// The terms about workers, panel and deadline. They cannot change once persons have confirmed them.
     #[serde(default)]
     pub terms: Vec<MissionTerm>,
 }
@@ -152,17 +156,18 @@ pub struct MissionReport {
     pub record: Option<String>,
     /// Name of the agent.
     pub agent: String,
-    /// The current step, then the branches that are open one inside the other. Empty if no work is going on.
+    /// The current step, followed by the open branches, each nested in the previous entry. Empty if no work is going
+    /// on.
     pub path: Vec<String>,
     /// What it waits for, as in `mission next`.
     pub next: Option<String>,
-    /// Code of the reason why it makes no step. `None` if nothing stops it.
+    /// Code of the reason why the mission cannot advance. `None` if nothing stops it.
     pub stopped_by: Option<String>,
     /// How much it may spend.
     pub budget: Decimal,
     /// How much it has spent.
     pub spent: Decimal,
-    /// What the mission may use.
+    /// The repositories and hosts that the mission may use.
     pub places: Vec<String>,
     /// The places that it has used.
     pub used: Vec<String>,
@@ -174,15 +179,16 @@ pub struct MissionReport {
     pub events: Vec<MissionEvent>,
     /// The last run. `None` before the first one.
     pub run: Option<MissionRun>,
-    /// The approved notes of an earlier mission, after its name.
+    /// The name of an earlier mission, followed by the approved notes that it has left for this mission.
     pub received: Option<String>,
     /// What it waits for. `None` after its end.
     pub waiting: Option<MissionWait>,
-    /// `None` if no proxy has reported anything.
+    /// What its programs have used. `None` if no proxy has reported anything.
     pub usage: Option<MissionUsage>,
 }
 
-/// What the proxies have measured. The mission's `spent` includes `cost` and `reserved`.
+/// What the proxies have measured for the programs of workers and reviewers. The mission's `spent` includes `cost` and
+/// `reserved`.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MissionUsage {
     /// Tokens sent to providers.
@@ -191,13 +197,13 @@ pub struct MissionUsage {
     pub output_tokens: Decimal,
     /// The cost of the programs that have ended.
     pub cost: Decimal,
-    /// The reservations of the programs that still run, or whose service has crashed.
+    /// The amount reserved for programs that still run, or whose service has crashed.
     pub reserved: Decimal,
     /// The hosts that programs have reached.
     pub contacted: Vec<String>,
     /// The hosts that the proxies have refused.
     pub refused: Vec<String>,
-    /// Whether a host is missing in these lists.
+    /// Whether these two lists are incomplete.
     pub is_cut: bool,
 }
 
@@ -210,7 +216,7 @@ pub struct ExportedMissions {
     pub missions: Vec<String>,
     /// Number of records in the folder.
     pub records: Decimal,
-    /// Number of records that the journal knows of.
+    /// Number of records that the journal counts as written.
     pub confirmed: Decimal,
 }
 
@@ -223,7 +229,8 @@ pub struct MissionEvent {
     pub change: String,
     /// Who caused it: a subject, or `journal`.
     pub by: String,
-    /// What they wrote about it, or empty. The note of `run_ended` begins with the cause, such as `check_failed`.
+    /// The note that came with the event, or empty. The note of `run_ended` begins with the cause, such as
+    /// `check_failed`.
     pub note: String,
 }
 
@@ -247,7 +254,7 @@ pub struct MissionRun {
     pub worker: Option<String>,
     /// Id of the execution. In the phase `judging`, the id of the panel.
     pub execution_id: String,
-    /// `None` until the worker has delivered it.
+    /// The worker's commit. `None` until the worker has delivered it.
     pub commit: Option<String>,
 }
 
@@ -278,6 +285,6 @@ pub struct MissionUpdate {
     pub waiting: Option<MissionWait>,
     /// How the mission has ended.
     pub outcome: Option<String>,
-    /// The command of the person who must decide now.
+    /// The command that a person must run to decide now.
     pub command: Option<String>,
 }

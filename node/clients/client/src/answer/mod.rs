@@ -1,4 +1,5 @@
-//! One type for each answer. With `-o json` the tool prints it as it is.
+//! The answers of the commands: one type for each result. The client library returns these types. With `-o json`, the
+//! tool `redlatch` prints an answer unchanged, as JSON.
 //!
 //! 64-bit integers are always strings in JSON, because many readers round large numbers from 2^53 on (RFC 8259 §6).
 //! These are epochs, positions, sizes and times of the journal, and their type is [`Decimal`]. List lengths, exit codes
@@ -6,7 +7,8 @@
 //! its value. docs/reference/output.md describes the format.
 //!
 //! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
-//! one. `make docs` copies the doc comments to the reference, so that of an answer begins with its commands.
+//! one. `make docs` copies the doc comments to the reference manual. That is why the doc comment of each answer begins
+//! with the commands that print the answer.
 
 mod audit;
 mod autonomy;
@@ -82,7 +84,8 @@ pub use rehearsal::{Rehearsed, TriedAssumption};
 pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
 pub use stop::{Cause, Drilled, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
 
-/// A 64-bit integer that is a decimal string in JSON. Only the shortest decimal form is read.
+/// A 64-bit integer that is a decimal string in JSON. Parsing accepts only the shortest form, so it rejects a leading
+/// zero or plus sign.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Decimal<T = u64>(pub T);
 
@@ -113,7 +116,7 @@ impl<'de, T: FromStr + fmt::Display> Deserialize<'de> for Decimal<T> {
     }
 }
 
-/// The length of a list as a 32-bit number.
+/// The length of a list as a 32-bit number. A larger length becomes `u32::MAX`.
 pub fn count(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }
@@ -226,7 +229,7 @@ answers![
 
 /// An answer as one line of JSON.
 pub fn json<T: Answer>(answer: &T) -> String {
-    // Cannot fail: all answers have string keys.
+    // Serializing cannot fail, because all maps in the answers have string keys.
     serde_json::to_string(answer).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}"))
 }
 

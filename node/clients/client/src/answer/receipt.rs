@@ -20,16 +20,16 @@ pub struct Valid {
     pub proves: String,
     /// Name of the journal.
     pub origin: String,
-    /// Whether the leaf was written on one server. Absent if false.
+    /// Whether the organism ran on a single server when the leaf was written. Absent if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_server: bool,
     /// Position of the leaf in the journal.
     pub position: Decimal,
-    /// Number of leaves under the signed head.
+    /// Number of leaves that the signed head covers.
     pub tree_size: Decimal,
     /// Root hash of the journal's tree.
     pub root: String,
-    /// RFC 3339 in UTC.
+    /// The time of the signed head, in RFC 3339 and UTC.
     pub seen_at: String,
     /// Whose signatures the policy required: `nodes` or `quorum`.
     pub group: String,
@@ -39,7 +39,7 @@ pub struct Valid {
 }
 
 /// `receipt verify` and `release verify`, if the proof fails: it is invalid, or does not meet the policy. The exit code
-/// says which.
+/// tells the two cases apart.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Invalid {
     /// Always `false`.
@@ -65,6 +65,6 @@ pub struct PolicyUpdated {
     pub witnesses: String,
     /// The signers that are new in the policy.
     pub added: Vec<String>,
-    /// The signers that have left it.
+    /// The signers that were removed from the policy.
     pub removed: Vec<String>,
 }

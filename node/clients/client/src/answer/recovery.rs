@@ -1,4 +1,7 @@
 //! JSON answers about the recovery of a lost journal (`recover collect`, `restore`).
+//!
+//! A recovery begins a new history of the journal from a backup. `recover collect` first asks the surviving parties for
+//! later leaves and for REDs. `restore` writes the stores with which the nodes begin the new history.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,19 +10,19 @@ use super::Decimal;
 /// `recover collect`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Collected {
-    /// Leaves of the backup.
+    /// Number of leaves in the backup.
     pub backup: Decimal,
-    /// Leaves that a new history can keep, with those of survivors.
+    /// Number of leaves that a new history can keep, including later leaves from surviving parties.
     pub kept: Decimal,
-    /// Signed leaves that no party has any more.
+    /// Number of leaves that were signed, but that no party has any more.
     pub lost: Decimal,
     /// Number of the sentinel's last RED. `null` if the sentinel has never answered.
     pub last_red: Option<Decimal>,
-    /// REDs that the sentinel has not closed.
+    /// Number of REDs that the sentinel has not closed.
     pub open_reds: Decimal,
-    /// Parties that answered this time.
+    /// Parties that answered in this run of the command.
     pub answered: Vec<String>,
-    /// Parties that have never answered.
+    /// Parties that have not answered in any run.
     pub silent: Vec<String>,
 }
 
@@ -32,6 +35,6 @@ pub struct RestoredStores {
     pub leaves: Decimal,
     /// Digest of the state with which every node begins.
     pub digest: String,
-    /// Where the earlier stores are now.
+    /// The paths to which the nodes' earlier stores were moved.
     pub old_stores: Vec<String>,
 }

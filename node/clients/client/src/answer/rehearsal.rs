@@ -1,4 +1,7 @@
-//! The answer of a rehearsal on a forge.
+//! The JSON answer of `gate rehearse`.
+//!
+//! The relay makes assumptions about how a forge behaves. A *rehearsal* tests each assumption on a scratch repository
+//! of that forge.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +12,7 @@ pub struct Rehearsed {
     pub url: String,
     /// `github`, `gitlab` or `gitea`.
     pub forge: String,
-    /// What the relay assumes of the forge, in the order of the trials.
+    /// What the relay assumes of the forge, in the order in which the assumptions were tested.
     pub assumptions: Vec<TriedAssumption>,
     /// Whether the rehearsal has removed its rules, its access and its refs.
     pub cleaned_up: bool,
@@ -22,7 +25,8 @@ pub struct TriedAssumption {
     pub name: String,
     /// The assumption, for people.
     pub text: String,
-    /// `holds`, `limited` (the relay works, with a loss), `fails`, `unknown` (the forge has not answered) or `skipped`.
+    /// `holds`, `limited` (the relay works, but with a limitation), `fails`, `unknown` (the forge has not answered) or
+    /// `skipped`.
     pub result: String,
     /// The reason for any result but `holds`.
     pub reason: Option<String>,

@@ -1,4 +1,8 @@
-//! The JSON answers about releases.
+//! JSON answers of `release new`, `release show` and `release verify`.
+//!
+//! A release is a mission. Its *candidate* is the set of built files, and the *manifest* lists them with their hashes.
+//! Release gates test the candidate, and a reviewer judges it. The candidate is then published to the channels *canary*
+//! and *stable*. The *final gate* is no further test: it names the claim that every release gate has passed.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,21 +17,21 @@ pub struct ReleaseReport {
     pub state: String,
     /// The candidate.
     pub manifest: ReleaseManifest,
-    /// The runners that have signed the build, or else the agent.
+    /// Who has built the candidate: the runners that have signed the build, or else the agent.
     #[serde(default)]
     pub built_by: Vec<String>,
-    /// Whether runners have built it.
+    /// Whether runners, and not the agent, have built the candidate.
     #[serde(default)]
     pub is_built_by_runners: bool,
     /// The release gates, in the order in which they run.
     pub gates: Vec<ReleaseResult>,
     /// The result of the review.
     pub review: ReleaseResult,
-    /// The channels that have got the candidate.
+    /// The channels to which the candidate is published.
     pub channels: Vec<String>,
     /// Name of the claim that every release gate has passed.
     pub final_gate: String,
-    /// Whether every release gate has passed, required or not, and both channels have got the candidate.
+    /// Whether every release gate has passed, required or not, and the candidate is published to both channels.
     pub is_final_gate_claimed: bool,
     /// What an open release waits for, in a sentence.
     pub next: Option<String>,
@@ -49,7 +53,7 @@ impl ReleaseReport {
 /// A candidate. This is also the content of `manifest.json`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReleaseManifest {
-    /// SHA-256 of the manifest's canonical bytes, which the journal has.
+    /// SHA-256 of the manifest's canonical bytes. The journal records the manifest.
     pub digest: String,
     /// Name of the product.
     pub name: String,
@@ -85,11 +89,11 @@ pub struct ReleaseResult {
     pub state: String,
     /// Whether the release needs it to pass.
     pub is_required: bool,
-    /// What it checks.
+    /// What the release gate or the review checks.
     pub about: String,
-    /// The runner or reviewer.
+    /// The runner or reviewer that has signed the result.
     pub by: Option<String>,
-    /// What was found, with the answers to threats.
+    /// What was found. A review also gives its answer to each threat that the brief lists.
     pub findings: Vec<String>,
     /// SHA-256 of the log.
     pub log_digest: Option<String>,
@@ -102,7 +106,8 @@ pub struct ReleaseResult {
 }
 
 impl ReleaseResult {
-    /// The runner, or the reviewer with its provider and model. Empty without a result.
+    /// Names who has signed the result: the runner, or the reviewer with its provider and model. Empty if there is no
+    /// result yet.
     pub fn signer(&self) -> String {
         let model = self.model.clone().or_else(|| self.provider.as_ref().map(|_| "no named model".to_owned()));
         Vec::from_iter([&self.by, &self.provider, &model].into_iter().flatten().cloned()).join(", ")
@@ -116,7 +121,7 @@ pub struct VerifiedRelease {
     pub valid: bool,
     /// Name of the journal.
     pub origin: String,
-    /// Whether an evidence rule has fixed the release gates.
+    /// Whether an evidence rule has prescribed the release gates.
     pub has_rule: bool,
     /// The release, with the state `verified`.
     pub release: ReleaseReport,

@@ -1,4 +1,8 @@
 //! JSON answers about stops: `red raise`, `red drill`, `red report`, `red show`.
+//!
+//! Three sources know about a stop. The sentinel stores the RED in its outbox, the actuator blocks the scope with a
+//! HOLD, and the journal records a latch. `red show` asks all three. A RED is *open* until the sentinel has seen the
+//! stop complete, and has closed its entry in the outbox.
 
 use redlatch_types::IntentDigest;
 use serde::{Deserialize, Serialize};
@@ -14,7 +18,7 @@ pub struct Raised {
     pub order_id: String,
     /// What the RED stops.
     pub scope: String,
-    /// A warning if the nodes do not know the name in the scope.
+    /// A warning if the scope names something that the nodes do not know.
     pub note: Option<String>,
 }
 
@@ -38,7 +42,7 @@ pub struct Drilled {
 /// `red report`: the REDs that were raised for readings out of bounds.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Readings {
-    /// Their numbers.
+    /// The numbers of these REDs in the sentinel's outbox.
     pub reds: Vec<Decimal>,
 }
 
@@ -92,11 +96,11 @@ impl<T> View<T> {
 pub struct Outbox {
     /// Number of the latest RED. 0 if there was none.
     pub head: Decimal,
-    /// Whether the outbox lets the sentinel say GREEN, for people.
+    /// A text for people that says whether the state of the outbox lets the sentinel sign GREEN.
     pub health: String,
     /// The REDs that are not closed.
     pub open: Vec<OutboxEntry>,
-    /// Signals and alarms that caused a RED without any intent, each with its RED.
+    /// The signals and alarms that have caused a RED independently of any intent, each with its RED.
     pub raised_for: Vec<Cause>,
 }
 
@@ -112,13 +116,14 @@ pub struct Cause {
 /// A RED that is not closed yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OutboxEntry {
-    /// `None` if this build cannot read the entry. Such an entry stops everything.
+    /// Number of the RED. `None` if this build cannot read the entry. Such an entry stops everything.
     pub outbox_epoch: Option<Decimal>,
     /// What the RED stops.
     pub scope: String,
     /// Why it was raised.
     pub reason: String,
-    /// `chained`, `latched`, `terminal` or `closed`. Before these, `unsigned` while the sentinel's token fails.
+    /// How far the stop has come: `chained`, `latched`, `terminal` or `closed`. Before these stages, the RED is
+    /// `unsigned` while the sentinel's hardware token fails to sign.
     pub progress: String,
     /// Number of the latch.
     pub latch: Option<Decimal>,
@@ -138,7 +143,7 @@ pub struct Latch {
     /// The officer who has ordered the RED. `None` if the sentinel has raised it by itself, or has not named the
     /// officer.
     pub ordered_by: Option<String>,
-    /// Position of the leaf that has latched it.
+    /// Position of the leaf that has latched the RED.
     pub latched_at: Decimal,
     /// Position of the leaf that has completed the stop.
     pub terminal_at: Option<Decimal>,

@@ -1,4 +1,5 @@
-//! Remembers the hashes of kept files, so that a job reads only the files that have changed since they were hashed.
+//! Remembers the hashes of the files that a runner keeps between two jobs (see `kept.rs`). The next job then reads only
+//! the files that have changed since they were hashed.
 //!
 //! Every change of a file sets its change time (ctime), and no program can choose that time. But the file system's clock
 //! moves in steps, and two changes within one step get the same time. So a hash is remembered only if the clock had passed
@@ -21,8 +22,8 @@ use crate::git::ObjectFormat;
 /// Most entries of a [`Table`]. A full table is emptied.
 const ENTRIES_MAX: usize = 200_000;
 
-/// The blob ids that this process has computed, by the SHA-256 of the content. SHA-1 with its search for collisions takes
-/// several times as long.
+/// The blob ids that this process has computed, by the SHA-256 of the content. The lookup saves time, because git's
+/// SHA-1 with its search for collisions takes several times as long as SHA-256.
 static BLOB_IDS: Table<Digest, Content> = Table(Mutex::new(BTreeMap::new()));
 /// The files that this process has hashed, by device and inode.
 static HASHED_FILES: Table<(u64, u64), (Version, Content)> = Table(Mutex::new(BTreeMap::new()));
@@ -47,7 +48,7 @@ impl<K: Ord, V: Clone> Table<K, V> {
 /// Seconds and nanoseconds on the clock of a file system.
 type FileTime = (i64, i64);
 
-/// Differs after each change of a file.
+/// The metadata by which a change of a file is detected. Every change gives the file another version.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Version {
     changed_at: FileTime,
@@ -61,7 +62,8 @@ impl Version {
     }
 }
 
-/// The content of a file that has not changed since [`remember_all`] hashed it.
+/// Returns the remembered hash of a file. `None` if [`remember_all`] has not hashed the file, or if the file has
+/// changed since then.
 pub(super) fn remembered(file: &Metadata) -> Option<Content> {
     let (version, content) = HASHED_FILES.get(&(file.dev(), file.ino()))?;
     (version == Version::of(file)).then_some(content)
@@ -70,6 +72,7 @@ pub(super) fn remembered(file: &Metadata) -> Option<Content> {
 /// Hashes the bytes of a regular file.
 pub(super) fn content_of(bytes: &[u8], format: ObjectFormat) -> Content {
     let digest = Digest::of(bytes);
+    // A remembered id may come from a repository with another hash function. The length of the id tells.
     let has_format = |it: &Content| it.id.as_ref().is_some_and(|id| 2 * id.len() == format.digits());
     BLOB_IDS.get(&digest).filter(has_format).unwrap_or_else(|| {
         let content = Content { is_link: false, id: format.id_of("blob", bytes) };
@@ -81,7 +84,8 @@ pub(super) fn content_of(bytes: &[u8], format: ObjectFormat) -> Content {
 /// Hashes the files below `folder` that have these paths and sizes, unless their hashes are remembered.
 ///
 /// # Errors
-/// [`io::Error`] at the first missing file. So the work ends when a job takes the folder, and that job need not wait.
+/// [`io::Error`] at the first missing file. A new job takes the folder by renaming it. That ends the hashing, so the
+/// job need not wait.
 pub(super) fn remember_all(
     folder: &Path,
     files: impl Iterator<Item = (Vec<u8>, u64)>,
@@ -98,10 +102,11 @@ pub(super) fn remember_all(
     Ok(())
 }
 
-/// Hashes a file of this size, if its last change was before `begun`.
+/// Hashes a file and remembers the hash. Does nothing unless the file has `bytes` bytes, and was last changed before
+/// `begun`.
 fn remember(path: &Path, bytes: u64, format: ObjectFormat, begun: FileTime) -> io::Result<()> {
     let mut file = File::open(path)?;
-    // The path may lead to another file by now, so only the open file counts.
+    // The path may lead to another file by now, so take the metadata from the open file.
     let metadata = file.metadata()?;
     let version = Version::of(&metadata);
     if version.changed_at < begun && version.bytes == bytes {

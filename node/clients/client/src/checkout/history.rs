@@ -1,10 +1,12 @@
-//! A runner's copy of a repository's default branch. Each new clone begins with its objects, and fetches only the rest.
+//! A runner's local copy of the git history of a repository's default branch. Each job's new clone is *seeded* with the
+//! objects of this copy, and fetches only the rest. This history is unrelated to the journal's history.
 //!
-//! Candidates never get into the copy, and a sandbox does not see it. The copy only saves time: if a fetch fails with
-//! it, the copy is deleted and the clone fetches everything.
+//! Candidates never get into the copy, and a sandbox does not see it. The copy only saves time. If a seeded clone fails
+//! to fetch, the clone starts empty and fetches everything, and the copy is deleted.
 //!
-//! A clone for an overlay gets hard links to the objects, in a folder beside it that the sandbox mounts read-only. Git
-//! never writes into an existing object file. So the copy can be updated or deleted while such a job runs.
+//! Usually the objects are copied into the clone. If the check runs in an overlay, the clone gets hard links instead,
+//! in a folder beside the clone that the sandbox mounts read-only. Git never writes into an existing object file. So
+//! the copy can be updated or deleted while such a job runs.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -24,11 +26,13 @@ use crate::progress::Reporter;
 /// The ref of the default branch, in the copy and during a clone's fetch.
 const BRANCH: &str = "refs/redlatch/history";
 
-/// The folder beside a checkout that has the objects of the default branch, if the clone has only the newer ones. The
-/// clone names this folder in `.git/objects/info/alternates`. No command may own or write its files.
+/// Name of the folder beside a checkout that holds the hard links to the objects of the default branch. The clone
+/// itself then has only the newer objects, and names this folder in `.git/objects/info/alternates`. No command may own
+/// or write its files.
 pub const LINKED_HISTORY: &str = "history";
 
-/// The file that has the head of the copy, or nothing. It is written after each attempt to update the copy.
+/// The file with the head commit of the copy. It is written after each attempt to update the copy, so its age tells
+/// when the next update is due. It is empty if that attempt failed.
 const HEAD_FILE: &str = "head";
 
 /// How long a copy is used before it is updated.
@@ -49,22 +53,24 @@ impl History {
         History { folder: parent.join(name), source: source.to_owned(), format, is_linked: false }
     }
 
-    /// Says whether clones get [`LINKED_HISTORY`] in place of their own objects.
+    /// Sets whether clones get hard links in [`LINKED_HISTORY`], instead of their own copies of the objects.
     pub(crate) fn linked(self, is_linked: bool) -> History {
         History { is_linked, ..self }
     }
 
-    /// Gives an empty clone the objects of the default branch, and lets it `fetch`. The clone keeps no ref.
+    /// Seeds an empty clone with the objects of the default branch, and then calls `fetch`. Leaves no ref in the clone.
+    /// If seeding or fetching fails, empties the clone and calls `fetch` without the copy.
     pub(super) fn seed_and_fetch(&self, clone: &Git, fetch: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
         let Some((lock, head)) = blocking(|| self.open()) else {
             return fetch();
         };
         let copied = blocking(|| self.seed(clone.folder()));
         drop(lock);
-        // With this ref, git neither asks for these objects nor checks them again.
+        // The temporary ref tells git that the clone has these objects, so git neither fetches nor checks them again.
         if copied.is_ok() && clone.run(&["update-ref", BRANCH, &head]).is_ok() && fetch().is_ok() {
             return Ok(clone.run(&["update-ref", "-d", BRANCH]).map(drop)?);
         }
+        // Start again with an empty clone.
         for folder in [clone.folder().join(".git"), clone.folder().with_file_name(LINKED_HISTORY)] {
             if folder.exists() {
                 fs::remove_dir_all(folder).map_err(|error| failed("empty the clone", &error))?;
@@ -72,11 +78,13 @@ impl History {
         }
         Git::init(clone.folder(), self.format)?;
         fetch()?;
-        // The copy was the cause. A part that stays fails again, and is then deleted again.
+        // The fetch has worked without the copy, so the copy caused the failure. Delete it. If a part remains, a later
+        // job fails in the same way, and tries the deletion again.
         let _ = fs::remove_dir_all(&self.folder);
         Ok(())
     }
 
+    /// Copies or links the objects of the copy for the clone in the folder `clone`.
     fn seed(&self, clone: &Path) -> io::Result<()> {
         let objects = |repository: &Path| repository.join(".git/objects");
         if !self.is_linked {
@@ -89,19 +97,20 @@ impl History {
         File::create(info.join("alternates"))?.write_all(alternates.as_bytes())
     }
 
-    /// Updates the copy if that is due. Returns a lock against updates, and the head. `None` during an update by another
-    /// job, and if there is no copy.
+    /// Updates the copy if an update is due. Returns a shared lock that prevents updates, and the head commit of the
+    /// copy. Returns `None` if another job is updating the copy, or if there is no usable copy.
     fn open(&self) -> Option<(File, String)> {
         fs::create_dir_all(&self.folder).ok()?;
         let lock = File::open(&self.folder).ok()?;
-        let head = self.folder.join(HEAD_FILE);
-        let age = fs::metadata(&head).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
-        if age.is_none_or(|it| it >= AGE_MAX) && lock.try_lock().is_ok() {
-            file::replace_file(&head, self.update().unwrap_or_default().as_bytes(), Access::Private).ok()?;
+        let head_file = self.folder.join(HEAD_FILE);
+        let age = fs::metadata(&head_file).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
+        let is_update_due = age.is_none_or(|it| it >= AGE_MAX);
+        if is_update_due && lock.try_lock().is_ok() {
+            file::replace_file(&head_file, self.update().unwrap_or_default().as_bytes(), Access::Private).ok()?;
             lock.unlock().ok()?;
         }
         lock.try_lock_shared().ok()?;
-        let commit = fs::read_to_string(head).ok()?;
+        let commit = fs::read_to_string(head_file).ok()?;
         if commit.is_empty() { None } else { Some((lock, commit)) }
     }
 
@@ -114,7 +123,8 @@ impl History {
     }
 }
 
-/// Copies each file. Hard links in a clone would let the account of a command own the files of the copy.
+/// Copies a folder, file by file. Hard links will not do inside a clone: the user account that runs a command becomes
+/// the owner of the clone's files, and so would own the files of the copy too.
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -126,7 +136,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Links each file, and lets the account of a command read it, whatever the umask.
+/// Recreates a folder with a hard link to each file. Makes everything readable for the user account that runs a
+/// command, whatever the umask.
 fn link_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     fs::set_permissions(to, Permissions::from_mode(0o755))?;

@@ -1,10 +1,12 @@
-//! Keeps the files of a runner's checkout for its next job, and updates them to another commit.
+//! Keeps the files of a runner's checkout for its next job, and updates them to another commit. Between two jobs, the
+//! files wait in a *place*: a folder outside the folder of any job.
 //!
-//! Nothing that is kept is trusted. A file stays only if its path, mode and hash are those in the new commit. Git's own
-//! folder is never kept, so no object, ref or setting of one job reaches the next.
+//! The runner does not trust the kept files. A file stays only if its path, mode and hash match the new commit. Git's
+//! own folder is never kept, so no object, ref or setting of one job reaches the next.
 //!
-//! If commands are isolated, a thread hashes the files between two jobs. The next job then reads only the changed ones.
-//! Without isolation each job reads them all, because a command could write through a memory mapping without a trace.
+//! If commands are isolated from these files, a thread hashes the files between two jobs. The next job then reads only
+//! the files that have changed. Without isolation, each job reads all files, because a command could write through a
+//! memory mapping without changing a file's times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt;
@@ -20,7 +22,7 @@ use crate::environment::{blocking, together};
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 
-/// Most kept checkouts of one repository. A job can begin while another one fills a cache.
+/// Most kept checkouts of one repository. There are two, because a job can begin while another job still fills a cache.
 const CHECKOUTS_MAX: usize = 2;
 /// The bits of a mode that a checkout determines: kind, special bits, and the owner's rights. The umask decides the others.
 const MODE_MASK: u32 = 0o175_700;
@@ -32,7 +34,7 @@ const SUBMODULE_MODE: u32 = 0o160_000;
 /// A file, link or submodule of a commit.
 struct Entry {
     mode: u32,
-    /// `None` for a submodule.
+    /// The size. `None` for a submodule.
     bytes: Option<u64>,
     content: Content,
 }
@@ -60,12 +62,12 @@ pub(crate) struct KeptFiles {
     format: ObjectFormat,
     /// Whether commands are isolated from the files.
     is_isolated: bool,
-    /// What is hashed after the job.
+    /// The entries whose files are hashed after the job. `None` if nothing is to be hashed.
     last_entries: Mutex<Option<Entries>>,
 }
 
 impl KeptFiles {
-    /// For the clone of `source` in the folder `tree`. Between jobs the files lie below `parent`.
+    /// Prepares to keep the files of the clone of `source` in the folder `tree`. The places are below `parent`.
     pub(crate) fn new(parent: &Path, source: &str, tree: &Path, format: ObjectFormat, is_isolated: bool) -> KeptFiles {
         let name = Digest::of(source.as_bytes());
         let places = std::array::from_fn(|it| parent.join(format!("files-{it}-{name}")));
@@ -77,12 +79,14 @@ impl KeptFiles {
         if self.has_files() {
             return Ok(true);
         }
-        // Only one job can rename a place.
+        // A job takes a place by renaming it. Only one job's rename can succeed, so no lock is needed.
         let taken = self.tree.with_file_name("kept");
-        if !self.places.iter().any(|it| fs::rename(it, &taken).is_ok()) || !fs::symlink_metadata(&taken)?.is_dir() {
+        let has_taken_place = self.places.iter().any(|it| fs::rename(it, &taken).is_ok());
+        if !has_taken_place || !fs::symlink_metadata(&taken)?.is_dir() {
             return Ok(false);
         }
-        // The whole folder moves, because a moved file would get a new change time.
+        // Move `.git` into the kept folder, and let that folder replace the clone's folder. Moving the single files
+        // instead would give each file a new change time, which voids its remembered hash.
         fs::set_permissions(&taken, fs::metadata(&self.tree)?.permissions())?;
         fs::rename(self.tree.join(".git"), taken.join(".git"))?;
         if let Err(error) = fs::rename(&taken, &self.tree) {
@@ -92,7 +96,8 @@ impl KeptFiles {
         Ok(true)
     }
 
-    /// Changes whatever files the clone has to the `entries` of a commit, and compares the hash of each file.
+    /// Updates the clone's files, whatever they are, so that they match `entries`, the entries of the commit `id`.
+    /// Checks the hash of every file, both kept and newly written.
     ///
     /// # Errors
     /// [`Failure`] if the files may differ from the commit. The caller then removes them all.
@@ -104,9 +109,10 @@ impl KeptFiles {
         );
         indexed?;
         let missing = missing.map_err(|error| failed("clean the checkout", &error))?;
-        let input = Vec::from_iter(missing.keys().flat_map(|it| it.iter().copied().chain([0])));
+        let missing_paths = Vec::from_iter(missing.keys().flat_map(|it| it.iter().copied().chain([0])));
         // Without `--force` git replaces no file, so the hashes of the kept files stay true.
-        without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &input))?;
+        without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &missing_paths))?;
+        // `prune` has checked the kept files, so check only the files that git has just written.
         let files = missing.iter().filter(|(_, it)| it.mode != SUBMODULE_MODE);
         let expected = Files::from_iter(files.map(|(path, it)| (path.to_vec(), it.content.clone())));
         let above = folders_above(missing.keys().copied());
@@ -115,13 +121,13 @@ impl KeptFiles {
         difference(&expected, &written).map_or(Ok(()), |it| Err(Failure::usage(it)))
     }
 
-    /// Says which files the clone has now. They are hashed after the job.
+    /// Records which files the clone has now. If commands are isolated, these files are hashed after the job.
     pub(crate) fn hash_later(&self, entries: Entries) {
         *self.last_entries.lock().unwrap_or_else(PoisonError::into_inner) = self.is_isolated.then_some(entries);
     }
 
-    /// Removes all but the regular files that equal their entries, and the folders above entries. Follows no link. Returns
-    /// the entries that have no file now.
+    /// Removes everything from the clone except `.git`, the regular files that match their entries, and the folders
+    /// that contain an entry. Follows no link. Returns the entries whose files must still be written.
     fn prune<'a>(&self, entries: &'a Entries) -> io::Result<BTreeMap<&'a [u8], &'a Entry>> {
         let mut missing = BTreeMap::from_iter(entries.0.iter().map(|(path, it)| (path.as_slice(), it)));
         let needed = folders_above(missing.keys().copied());
@@ -133,11 +139,13 @@ impl KeptFiles {
                 let metadata = entry.metadata()?;
                 let name = path.strip_prefix(&self.tree).unwrap_or(&path).as_os_str().as_bytes();
                 let mode = metadata.mode() & MODE_MASK;
-                let is_plain = metadata.is_file() && metadata.nlink() == 1;
-                // The size comes first, because content of Git LFS may not fit into memory.
-                let similar =
-                    entries.0.get(name).filter(|it| is_plain && it.mode == mode && it.bytes == Some(metadata.len()));
-                match similar {
+                let is_plain_file = metadata.is_file() && metadata.nlink() == 1;
+                // Compare the size before reading the file, because Git LFS content may not fit into memory.
+                let entry_with_same_metadata = entries
+                    .0
+                    .get(name)
+                    .filter(|it| is_plain_file && it.mode == mode && it.bytes == Some(metadata.len()));
+                match entry_with_same_metadata {
                     _ if name == b".git" => {}
                     Some(Entry { content, .. }) if self.content_of(&path, &metadata)? == *content => {
                         missing.remove(name);
@@ -151,6 +159,7 @@ impl KeptFiles {
         Ok(missing)
     }
 
+    /// Hashes a file. Trusts a remembered hash only if commands are isolated.
     fn content_of(&self, path: &Path, metadata: &fs::Metadata) -> io::Result<Content> {
         match hashes::remembered(metadata).filter(|_| self.is_isolated) {
             Some(content) => Ok(content),
@@ -166,8 +175,10 @@ impl KeptFiles {
 
 impl Drop for KeptFiles {
     fn drop(&mut self) {
+        // Move `.git` out of the folder first, because it must never reach the next job.
         if self.has_files() && fs::rename(self.tree.join(".git"), self.tree.with_file_name("used.git")).is_ok() {
-            // A place with files cannot be replaced. Without a free place, the files go with the job's folder.
+            // The rename fails for a place that already has files. If no place is free, the files are deleted with the
+            // job's folder.
             let place = self.places.iter().find(|it| fs::rename(&self.tree, it).is_ok());
             let entries = self.last_entries.get_mut().unwrap_or_else(PoisonError::into_inner).take();
             if let (Some(place), Some(entries)) = (place, entries) {
@@ -179,7 +190,7 @@ impl Drop for KeptFiles {
 
 /// Hashes kept files at the lowest priority. The next job hashes whatever this leaves out, so failures do not matter.
 fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
-    // A thread cannot raise its priority again, so a thread of a pool will not do.
+    // Use a new thread. A thread cannot raise its priority again, so a thread of a pool would stay slow.
     let _ = thread::Builder::new().name("hash-kept-files".to_owned()).spawn(move || {
         // Only Linux isolates commands, and there each thread has its own priority.
         let _ = rustix::process::setpriority_process(None, 19);

@@ -1,7 +1,11 @@
-//! Moves the content of Git LFS files between a gated repository and a checkout.
+//! Moves the content of Git LFS files between a gated repository (one that a git gate protects) and a checkout.
 //!
-//! `git-lfs` only transfers. It runs in an empty bare repository, where it sees no `.lfsconfig` and no attributes of a
-//! candidate. This module compares the content with its pointer, and writes the files.
+//! For such a file, a commit has only a *pointer*: a short text with the hash and size of the *content*. A *store* is a
+//! temporary git directory that holds content during a transfer.
+//!
+//! The program `git-lfs` is used only for the transfer. It runs in an empty bare repository, where it sees no
+//! `.lfsconfig` and no attributes of a candidate. This module compares the content with its pointer, and writes the
+//! files.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -33,7 +37,7 @@ const SETTINGS: [&str; 5] = [
     "lfs.fetchrecentalways=false",
     "lfs.allowincompletepush=false",
 ];
-/// How `git-lfs` says that it does not reach a server.
+/// Parts of the error messages with which `git-lfs` reports an unreachable server.
 const OUTAGE_SIGNS: [&str; 3] = ["dial tcp", "i/o timeout", "connection reset"];
 
 /// Why the content of Git LFS is not available.
@@ -86,7 +90,8 @@ pub(crate) struct Pointer {
 }
 
 impl Pointer {
-    /// `None` for any other blob. An empty file has no content to transfer.
+    /// Parses a blob as a pointer. Returns `None` if the blob is no pointer, or if it points to an empty file, which
+    /// has no content to transfer.
     pub(crate) fn parse(blob: &[u8]) -> Option<Pointer> {
         let lines: Vec<&str> = str::from_utf8(blob).ok()?.lines().collect();
         let field = |name: &str| lines.iter().find_map(|it| it.strip_prefix(name));
@@ -94,7 +99,7 @@ impl Pointer {
         (VERSIONS.contains(lines.first()?) && pointer.bytes > 0).then_some(pointer)
     }
 
-    /// Where a git directory keeps the content.
+    /// The path at which the git directory `directory` keeps this pointer's content.
     fn place_in(&self, directory: &Path) -> PathBuf {
         let [first, second, ..] = self.id.0;
         directory.join(format!("lfs/objects/{first:02x}/{second:02x}/{}", self.id))
@@ -115,17 +120,20 @@ impl<'a> LfsFiles<'a> {
         if !super::has_attributes(&listed) {
             return Ok(LfsFiles { clone, files });
         }
+        // Only a small file can be a pointer. Each item is a blob id and a path.
         let small: Vec<(&str, &[u8])> = listed.split(|it| *it == 0).filter_map(small_file).collect();
+        // Ask git for the `filter` attribute of these files. A temporary index leaves the clone's index unchanged.
         let folder = scratch(clone)?;
         let indexed = clone.clone().with("GIT_INDEX_FILE", folder.path().join("index"));
         indexed.run(&["read-tree", revision])?;
         let paths: Vec<&[u8]> = small.iter().flat_map(|(_, path)| [*path, b"\0"]).collect();
         let filters =
             indexed.run_with_input(&["check-attr", "--cached", "--stdin", "-z", "filter"], &paths.concat())?;
-        // Each answer is a path, the attribute and its value.
+        // Git prints three fields for each file: the path, the attribute and its value. Keep the values.
         let filters = filters.split(|it| *it == 0).skip(2).step_by(3);
         let tracked: Vec<_> =
             small.iter().zip(filters).filter(|(_, filter)| *filter == b"lfs").map(|(file, _)| file).collect();
+        // Read the blobs with `filter=lfs`, and keep the blobs that are pointers.
         let ids: Vec<&str> = tracked.iter().flat_map(|(id, _)| [*id, "\n"]).collect();
         let blobs = clone.run_with_input(&["cat-file", "--batch=%(objectsize)"], ids.concat().as_bytes())?;
         let mut rest = blobs.as_slice();
@@ -136,16 +144,16 @@ impl<'a> LfsFiles<'a> {
         Ok(LfsFiles { clone, files })
     }
 
-    /// Leaves out the content that another commit has too.
+    /// Leaves out the files whose content the commit `revision` has too.
     pub(crate) fn not_in(mut self, revision: &str) -> Result<LfsFiles<'a>, LfsError> {
         if !self.files.is_empty() {
-            let known = LfsFiles::of(self.clone, revision)?.pointers();
-            self.files.retain(|(_, it)| !known.contains(it));
+            let in_revision = LfsFiles::of(self.clone, revision)?.pointers();
+            self.files.retain(|(_, it)| !in_revision.contains(it));
         }
         Ok(self)
     }
 
-    /// Refuses content that exceeds `limit`, together with the `used` bytes of the other files.
+    /// Fails if the size of the content, plus the `used` bytes of the commit's other files, exceeds `limit`.
     pub(crate) fn within(self, used: u64, limit: u64) -> Result<LfsFiles<'a>, LfsError> {
         let bytes = self.files.iter().map(|(_, pointer)| pointer.bytes).fold(used, u64::saturating_add);
         if bytes > limit { Err(LfsError::TooLarge { bytes, limit }) } else { Ok(self) }
@@ -164,7 +172,8 @@ impl<'a> LfsFiles<'a> {
         Ok(Downloaded { lfs: self, store })
     }
 
-    /// Uploads those `contents` that a pointer names. `source` must have the content of the other pointers already.
+    /// Uploads each item of `contents` that matches a pointer of these files. Fails unless `source` already has the
+    /// content of all other pointers.
     pub(crate) fn upload(&self, source: &str, contents: &[Vec<u8>]) -> Result<(), LfsError> {
         if self.files.is_empty() {
             return Ok(());
@@ -180,6 +189,7 @@ impl<'a> LfsFiles<'a> {
                 ids.push(pointer.id.to_string());
             }
         }
+        // Before uploading anything, check that `source` provides the content that `contents` lacks.
         self.fetch(&transfer)?;
         for ids in ids.chunks(IDS_PER_CALL) {
             let mut push = vec!["push", "--object-id", "origin"];
@@ -191,9 +201,11 @@ impl<'a> LfsFiles<'a> {
         Ok(())
     }
 
-    /// Completes a store, and verifies it.
+    /// Downloads the content that the transfer's store lacks. Then checks the content of every file against its
+    /// pointer.
     fn fetch(&self, transfer: &Transfer) -> Result<(), LfsError> {
-        // `git-lfs` fetches for a commit. This one has only the pointers.
+        // `git-lfs` can only fetch the content of a commit. So create a commit that has nothing but the wanted
+        // pointers.
         let mut commit = vec!["commit refs/wanted\ncommitter redlatch <> 0 +0000\ndata 0\n".to_owned()];
         for (name, Pointer { id, bytes }) in self.pointers().into_iter().enumerate() {
             let text = format!("{}\noid sha256:{id}\nsize {bytes}\n", VERSIONS[0]);
@@ -223,8 +235,8 @@ pub(crate) struct Downloaded<'a> {
 }
 
 impl Downloaded<'_> {
-    /// Replaces the checked-out pointers by their content. Git then ignores these files, so it needs no filter to find
-    /// the checkout clean.
+    /// Replaces the checked-out pointers by their content. Tells git to assume that these files are unchanged, so that
+    /// git finds the checkout clean without a Git LFS filter.
     pub(crate) fn write_files(&self) -> Result<(), LfsError> {
         let LfsFiles { clone, files } = &self.lfs;
         if files.is_empty() {
@@ -233,7 +245,8 @@ impl Downloaded<'_> {
         let tree = clone.folder().canonicalize().map_err(FileError::io("find", clone.folder()))?;
         for (path, pointer) in files {
             let path = tree.join(path);
-            // Where a file system ignores letter case, a link of the commit can take the place of a file.
+            // Never write through a symbolic link. If the file system ignores letter case, a link in the commit can
+            // take the place of a file.
             if path.canonicalize().map_err(FileError::io("find", &path))? != path {
                 return Err(FileError::NotRegular { path }.into());
             }
@@ -250,7 +263,10 @@ impl Downloaded<'_> {
         self.lfs.pointers().iter().try_for_each(|it| self.copy(it, &new_place(it, &directory)?))
     }
 
-    /// `git-lfs` links to the files of a local repository. A further link would let the account of a command own them.
+    /// Copies a pointer's content from the store to the file `to`.
+    ///
+    /// A hard link will not do. If the source is a local repository, `git-lfs` has linked the store to that
+    /// repository's files. With a further link, the user account that runs a command would come to own those files.
     fn copy(&self, pointer: &Pointer, to: &Path) -> Result<(), LfsError> {
         let copy = || io::copy(&mut File::open(pointer.place_in(self.store.path()))?, &mut File::create(to)?);
         blocking(copy).map_err(FileError::io("write", to))?;
@@ -258,7 +274,7 @@ impl Downloaded<'_> {
     }
 }
 
-/// An empty bare repository whose `origin` is the gated one.
+/// An empty bare repository in which `git-lfs` runs. Its `origin` is the gated repository.
 struct Transfer {
     store: PathBuf,
     remote: Git,
@@ -274,7 +290,8 @@ impl Transfer {
         Ok(Transfer { store: store.to_owned(), remote })
     }
 
-    /// Runs `git-lfs`. Returns its reason if it fails, except in an outage.
+    /// Runs `git-lfs`. Returns `None` on success, and the reason if `git-lfs` fails. Only an outage of the server is
+    /// returned as an error.
     fn run(&self, arguments: &[&str]) -> Result<Option<String>, LfsError> {
         let settings = SETTINGS.map(|it| ["-c", it]).concat();
         let Err(error) = self.remote.run(&[&settings, &["lfs"][..], arguments].concat()) else {
@@ -289,13 +306,13 @@ impl Transfer {
     }
 }
 
-/// A folder beside the clone, with an absolute path. No sandbox shows it.
+/// Creates a temporary folder beside the clone, with an absolute path. A command in a sandbox cannot see the folder.
 fn scratch(clone: &Git) -> Result<TempDir, FileError> {
     let parent = clone.folder().join("..");
     parent.canonicalize().and_then(tempfile::tempdir_in).map_err(FileError::io("write", &parent))
 }
 
-/// Creates the folder for a pointer's content.
+/// Returns the path for a pointer's content in a git directory, and creates the folders above that path.
 fn new_place(pointer: &Pointer, directory: &Path) -> Result<PathBuf, FileError> {
     let place = pointer.place_in(directory);
     place.parent().map_or(Ok(()), fs::create_dir_all).map_err(FileError::io("write", &place))?;

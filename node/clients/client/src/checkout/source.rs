@@ -1,4 +1,7 @@
-//! Looks up names in the repository that a user names with `--repo`.
+//! Looks up commits and refs in the source of a checkout: the local or remote repository that a user passes with
+//! `--repo`.
+//!
+//! If that repository is the user's own partial clone, this module also fetches the files that the clone lacks.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,13 +13,14 @@ use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId, full_ref};
 use crate::progress::{Progress, Reporter};
 
-/// The folder of a repository on this machine. `None` for a remote repository, and for a missing one.
+/// The folder of a repository on this machine. `None` for a remote repository, and for a folder that does not exist.
 pub(crate) fn folder(repo: &str) -> Option<PathBuf> {
     let path = Path::new(repo.strip_prefix("file://").unwrap_or(repo));
     path.canonicalize().ok().filter(|it| it.is_dir())
 }
 
-/// The commit with this full id, or the commit that `repo` knows by a name such as `HEAD` or `main`.
+/// Resolves the user's `text` to a commit id and its object format. `text` is a full id, or a name that `repo` knows,
+/// such as `HEAD` or `main`.
 ///
 /// # Errors
 /// [`Failure`] for an abbreviated id, and for a name that the repository does not have.
@@ -24,7 +28,8 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
     let name = text.trim();
     let id = match pasted_id(text) {
         Some(id) => id,
-        // Anyone who can push can make an abbreviation mean another commit. The empty id is refused below.
+        // Refuse an abbreviated id, because anyone who can push can make it mean another commit. The empty string fails
+        // to parse below, which produces the error.
         None if name.bytes().all(|it| it.is_ascii_hexdigit()) => String::new(),
         None => {
             let shown = escape::value(name);
@@ -44,8 +49,8 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
     })
 }
 
-/// Fetches the files of the commit's history, if `repo` is a partial clone and the caller works in it. The settings of any
-/// other clone are not trusted.
+/// Fetches the files of the commit's history, if `repo` is a partial clone and the caller works in it. Does nothing for
+/// any other clone, because the fetch would use that clone's settings, which are not trusted.
 ///
 /// # Errors
 /// [`Failure`] if the clone's remote does not send them.
@@ -53,11 +58,12 @@ pub(crate) fn complete_own_clone(repo: &str, commit: &ObjectId, reporter: &Repor
     let Some(git) = folder(repo).map(|it| Git::in_folder(&it)).filter(|it| it.promisor().is_some()) else {
         return Ok(());
     };
-    let common = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
-    // Git refuses a current folder that belongs to another user, unless the caller has declared it safe.
-    let own = Command::new("git").args(common).stdin(Stdio::null()).output();
-    let theirs = git.run(&common)?;
-    if own.is_ok_and(|it| it.stdout == theirs) {
+    let ask_for_git_dir = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
+    // Ask plain git for the repository of the current folder. Git refuses a folder that belongs to another user, unless
+    // the caller has declared it safe.
+    let callers_git_dir = Command::new("git").args(ask_for_git_dir).stdin(Stdio::null()).output();
+    let repo_git_dir = git.run(&ask_for_git_dir)?;
+    if callers_git_dir.is_ok_and(|it| it.stdout == repo_git_dir) {
         let count = git.fetch_files(&[&commit.to_string()])?;
         if count > 0 {
             reporter.detail(format!("fetched {count} objects that the partial clone lacked"));
@@ -66,6 +72,7 @@ pub(crate) fn complete_own_clone(repo: &str, commit: &ObjectId, reporter: &Repor
     Ok(())
 }
 
+/// The id of the commit that `repo` knows by this name. `None` if `repo` has no such name.
 fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
     if let Some(folder) = folder(repo) {
         let git = Git::in_folder(&folder);
@@ -75,7 +82,8 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
             Err(error) => Err(error.into()),
         };
     }
-    // Git tries the names in this order. `^{}` is the commit of an annotated tag.
+    // For a remote repository, try the names in the same order as git does. For an annotated tag, git lists the commit
+    // under `NAME^{}`, so that form is tried first.
     let names = [name.to_owned(), format!("refs/tags/{name}"), full_ref(name)];
     let names = names.map(|it| [format!("{it}^{{}}"), it]).concat();
     let listed = refs(repo, &names)?;

@@ -1,7 +1,8 @@
 //! Gives a clone the tags in the history of its commit, so that `git describe` works.
 //!
-//! A tag elsewhere would bring another candidate into the clone. A free tag is left out too: the author of a candidate
-//! could push one, and so choose the version of a build, or the "last release" that a test compares with.
+//! A tag outside that history is left out, because it would bring another candidate into the clone. A *free* tag, which
+//! the git gate does not protect, is left out too. The author of a candidate could push such a tag, and so choose the
+//! version of a build, or the "last release" that a test compares with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,11 @@ use redlatch_types::records::TAGS;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 
-/// Adds the protected tags of `source` that the commit reaches. Returns a note for the user if it leaves out free ones.
+/// Adds those protected tags of `source` that point into the history of `commit`. Returns a note for the user if free
+/// tags were left out.
 ///
 /// # Errors
-/// [`Failure`] if the repository does not give its tags.
+/// [`Failure`] if the repository does not provide its tags.
 pub(crate) fn add(
     clone: &Git,
     source: &str,
@@ -46,8 +48,8 @@ pub(crate) fn add_listed(
     }
     let history = clone.line(&["rev-list", &commit.to_string(), "--"])?;
     let history: BTreeSet<&str> = history.lines().collect();
-    let mut created = Vec::new();
-    let mut annotated = Vec::new();
+    let mut ref_updates = Vec::new();
+    let mut annotated_refspecs = Vec::new();
     let mut free = 0_usize;
     for (name, id) in listed.iter().filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}")) {
         // Git lists the target of an annotated tag under `NAME^{}`.
@@ -59,19 +61,20 @@ pub(crate) fn add_listed(
             free += 1;
             continue;
         }
-        created.push(format!("update {name} {target}\n"));
+        ref_updates.push(format!("update {name} {target}\n"));
         if target != id {
-            annotated.push(format!("+{id}:{name}\n"));
+            annotated_refspecs.push(format!("+{id}:{name}\n"));
         }
     }
-    // With these refs, the fetch brings only the tag objects.
-    clone.run_with_input(&["update-ref", "--stdin"], created.concat().as_bytes())?;
-    if !annotated.is_empty() {
-        // A protected tag never moves, so a flaw in an old one must not fail every later check.
+    // First point each tag directly at its commit. The fetch of the annotated tags then transfers only the tag objects.
+    clone.run_with_input(&["update-ref", "--stdin"], ref_updates.concat().as_bytes())?;
+    if !annotated_refspecs.is_empty() {
+        // Skip git's checks of the tag objects. A protected tag can never be replaced, so a malformed old tag would
+        // fail every later check.
         let mut fetch = vec!["-c", "fetch.fsckObjects=false", "fetch", "--stdin"];
         fetch.extend(super::FETCH_OPTIONS);
         fetch.push(&source);
-        remote.run_with_input(&fetch, annotated.concat().as_bytes())?;
+        remote.run_with_input(&fetch, annotated_refspecs.concat().as_bytes())?;
     }
     Ok((free > 0).then(|| {
         format!(

@@ -1,13 +1,17 @@
-//! Tells from the log of a failed check what its environment lacks.
+//! Guesses from the log of a failed check what the check's environment lacks, so that a failure can suggest a remedy.
+//!
+//! The file also has the findings by which a runner says that the commit may not be the cause of a failure.
 
 use redlatch_types::records::GateReceiptV1;
 
-/// The finding of a failed check whose base fails too.
+/// The runner's finding if a check fails on the commit, and also fails on the commit's base.
 pub(crate) const BASE_FAILS: &str = "its base fails too";
-/// The finding of a failed check whose command has not run, for a reason outside the commit.
+/// The runner's finding if a check's setup fails on the commit and on its base. The command has then not run, for a
+/// reason outside the commit.
 pub(crate) const SETUP_OUTAGE: &str = "the setup fails on its base too";
 
-/// Texts in a log, in lower case, and what they usually mean. The first match counts.
+/// Pairs of texts to search in a log, in lower case, and the usual cause with its remedy. The first pair that matches
+/// is used.
 const CAUSES: [(&[&str], &str); 12] = [
     (
         &["may not reach the address of"],
@@ -75,7 +79,7 @@ pub(crate) fn has_finding(receipt: &GateReceiptV1, finding: &str) -> bool {
     receipt.verdict_and_findings.findings.iter().any(|it| it.as_str() == finding)
 }
 
-/// What a log says about the environment of a failed check, with the remedy.
+/// Returns the likely cause of a failed check, with the remedy. `None` if the log contains none of the known texts.
 pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
     let log = String::from_utf8_lossy(log).to_lowercase();
     let found = CAUSES.iter().find(|(texts, _)| texts.iter().any(|it| log.contains(it)));

@@ -1,4 +1,7 @@
-//! Fetches leaves of the journal, with or without a proof.
+//! The methods of `Client` that fetch single leaves of the journal.
+//!
+//! A leaf is *proven* if its receipt has the signatures that the trust policy requires. A leaf without a proof is only
+//! the word of one node.
 
 use std::time::Duration;
 
@@ -24,24 +27,24 @@ impl Client {
     /// and the journal that it belongs to.
     ///
     /// # Errors
-    /// [`Failure`] if no majority signs it in time, or if the proof is invalid.
+    /// [`Failure`] if no majority signs the leaf in time, or if the proof is invalid.
     pub async fn proven(&self, at: At) -> Result<(Event, Origin), Failure> {
-        let receipt = self.ask(async |left| self.nodes.receipt(at, left).await);
+        let receipt = self.ask(async |time_left| self.nodes.receipt(at, time_left).await);
         self.verified(&receipt.await?)
     }
 
-    /// Fetches position and bytes of a leaf, without a proof. If a node does not have the leaf yet, asks another one.
+    /// Fetches position and bytes of a leaf, without a proof. If a node does not have the leaf yet, asks the next node.
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::Absent`] if no node had it in time.
     pub async fn leaf(&self, key: &IndexKey) -> Result<(u64, Vec<u8>), CallError> {
-        self.ask(async |left| {
-            let until = Monotonic::now().plus(left);
+        self.ask(async |time_left| {
+            let until = Monotonic::now().plus(time_left);
             loop {
-                let left = until.since(Monotonic::now());
-                let found = self.nodes.leaf(At::IndexKey(key.to_bytes()), left);
+                let time_left = until.since(Monotonic::now());
+                let found = self.nodes.leaf(At::IndexKey(key.to_bytes()), time_left);
                 match found.await {
-                    Err(CallError::Absent(_)) if left > LEAF_RETRY_PAUSE => {
+                    Err(CallError::Absent(_)) if time_left > LEAF_RETRY_PAUSE => {
                         self.nodes.prefer_next_node();
                         world::sleep(LEAF_RETRY_PAUSE).await;
                     }
@@ -57,7 +60,7 @@ impl Client {
     /// # Errors
     /// [`Failure`]. [`ExitCode::Error`] means that the proof is invalid; other codes mean that it could not be checked.
     pub fn verified(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
-        let bad = |what: String| {
+        let invalid = |what: String| {
             Failure::new(ExitCode::Error, format!("invalid receipt from a node: {what}"))
                 .hint("stop here, and show this message to the operators of the nodes")
         };
@@ -65,12 +68,12 @@ impl Client {
         let policy = self.rosters.policy(&policy).map_err(|error| {
             Failure::usage(error.to_string()).hint("update the trust policy: redlatch trust-policy update")
         })?;
-        let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| bad(error.to_string()))?;
-        let event = Event::from_canonical(&proof.leaf).map_err(|error| bad(error.to_string()))?;
+        let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| invalid(error.to_string()))?;
+        let event = Event::from_canonical(&proof.leaf).map_err(|error| invalid(error.to_string()))?;
         let required_signers = proven::required_signers(Some(&event));
         let verified = verify_for(&proof, &policy, required_signers).map_err(|error| match error {
-            ReceiptError::Invalid(why) => bad(why.to_string()),
-            // More nodes may still sign it.
+            ReceiptError::Invalid(why) => invalid(why.to_string()),
+            // Too few signatures count as an outage, because more nodes may still sign.
             ReceiptError::NotMet(why) => {
                 let text = format!("the receipt has too few signatures so far: {why}");
                 Failure::new(ExitCode::Unavailable, text).hint("try again in a moment")

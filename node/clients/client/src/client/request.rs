@@ -7,8 +7,9 @@
 //!                                                            └─ yes, other request ─▶ refuse
 //! ```
 //!
-//! Two identical requests differ in their bytes, because each command contains its own times and versions. So the
-//! digest of the request itself is compared. The journal keeps it as `correlation_id` in the signed envelope.
+//! A *request* is what the user asks for, and a *command* is the signed message that carries it. Two commands for the
+//! same request differ in their bytes, because each contains its own times and versions. So a repeat is recognized by
+//! the digest of the request. The journal keeps that digest as `correlation_id` in the signed envelope.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,8 +29,8 @@ use crate::progress::Progress;
 
 /// What a request asks for: its command, and the values that differ from their defaults.
 ///
-/// The names are part of the journal's format, because its digests cover them. They are those that commit 7760cd70 took
-/// from its command line, so a request has the same digest in that version and in this one.
+/// The names of the values must not change, because the digests in the journal cover them. They are the names on the
+/// command line of the tool at commit 7760cd70, so that a request has the same digest in both versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
     command: &'static str,
@@ -94,8 +95,10 @@ impl Content {
     }
 }
 
-/// The digest of a request. A pipe can be read only once, by the call itself, so a request with a pipe never equals an
-/// earlier one.
+/// The digest of a request with these parts.
+///
+/// A pipe can be read only once, and the call itself needs its content. So anything but a regular file gets a random
+/// digest, and a request with a pipe never equals an earlier request.
 pub fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
     let mut digests = Vec::new();
     for part in parts {
@@ -126,8 +129,8 @@ impl Request {
         Request { event: EventId(event), content: event, is_new: false }
     }
 
-    /// The event id of the second command of a call that sends two. It follows from the first one, so a repeated call
-    /// finds the outcomes of both.
+    /// The event id for the second command, if a call sends two commands. It is derived from the first event id, so a
+    /// repeated call finds the outcomes of both.
     pub(crate) fn second_event(&self) -> EventId {
         EventId(Digest::of(self.event.0.as_bytes()))
     }
@@ -139,8 +142,11 @@ impl Request {
 }
 
 impl Client {
-    /// Starts a request. With the event id of an earlier attempt, also returns the first outcome, if the journal has
-    /// one.
+    /// Starts a request whose content has this `digest`. `event_id` is the id of an earlier attempt, if the user
+    /// repeats the request.
+    ///
+    /// Returns the request, and the outcome of the earlier attempt. If the outcome is `None`, the caller must send the
+    /// command.
     ///
     /// # Errors
     /// [`Failure`] if no node answers, or if the earlier attempt asked for something else.
@@ -167,8 +173,8 @@ impl Client {
         let (position, leaf) = self.leaf(&key).await?;
         let correlation_id = stored_digest(&leaf)?;
         if correlation_id == event {
-            // The first release stored the event id there, so this client has no digest to compare. The caller sends
-            // the command again, and the journal compares the payloads.
+            // The first release of the tool stores the event id in place of a digest, so there is no digest to compare.
+            // The caller sends the command again, and the journal compares the payloads.
             return Ok((request, None));
         }
         let EventId(first_digest) = correlation_id;
@@ -181,7 +187,8 @@ impl Client {
     }
 }
 
-/// The request digest of the command that led to this leaf. It has the type of the envelope's `correlation_id`.
+/// Reads the request digest from the command that led to this leaf. The digest has the type `EventId`, because the
+/// envelope stores it as `correlation_id`.
 pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
     let unreadable = |what: &str| {
         let text = format!("cannot read the first outcome: {what}");

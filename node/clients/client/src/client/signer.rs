@@ -1,4 +1,8 @@
-//! A subject that signs its commands.
+//! Builds the signed commands that a subject sends to the journal.
+//!
+//! Each command is a payload with a signed envelope. The envelope names the subject, the payload and the event id, and
+//! has the issue and expiry times from a `Stamp`. The methods return the encoded command, ready for
+//! `Client::submit_stamped`.
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
@@ -16,19 +20,20 @@ pub struct Signer {
     /// The subject's enrolment record.
     pub subject: ClientIdentityV1,
     pub(super) key: SigningKey,
-    /// The channel that its proposals name.
+    /// The interface, such as the command line, that the subject's proposals record as their source.
     pub(crate) ingress: Ingress,
 }
 
 impl Client {
-    /// A client with the same connections, whose proposals name this channel. Policies can read it.
+    /// A client with the same connections, whose proposals record `ingress` as the interface that they came through.
+    /// Policies can read that value.
     #[must_use]
     pub fn with_ingress(&self, ingress: Ingress) -> Client {
         Client { ingress, ..self.clone() }
     }
 
-    /// A client with the same connections, which signs with the key in this file. The journal and the sentinel know a
-    /// caller by that key.
+    /// A client with the same connections, which signs with the key in this file. The journal and the sentinel identify
+    /// a caller by that key.
     #[must_use]
     pub fn with_signing_key(&self, file: std::path::PathBuf) -> Client {
         let mut client = self.clone();
@@ -36,7 +41,7 @@ impl Client {
         client
     }
 
-    /// A client with the same connections, which follows the changes of the roster and does not store them.
+    /// A client with the same connections, which follows the changes of the roster but does not store them on disk.
     #[must_use]
     pub fn without_storing(&self) -> Client {
         let mut client = self.clone();
@@ -95,7 +100,7 @@ impl Signer {
         RawCommand::Mission(envelope, payload).to_canonical()
     }
 
-    /// The failure of a command that needs a repository, if the subject may use none.
+    /// The failure of a command that needs a repository, if the subject may use no repository.
     pub fn no_repository(&self) -> Failure {
         let subject = &self.subject.subject_id;
         let text = format!("{subject} is enrolled for no repository");
@@ -111,6 +116,7 @@ impl Signer {
         self.seal(stamp.scope, &self.header(stamp, request, payload))
     }
 
+    /// The record that an envelope signs.
     fn header(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> CausalEnvelopeV1 {
         let subject = &self.subject;
         CausalEnvelopeV1 {

@@ -1,4 +1,7 @@
-//! Connections to services that are enrolled subjects, and the subjects that a majority of the nodes lists.
+//! Connects to a service that is an enrolled subject, such as the brain.
+//!
+//! The roster does not pin the key of such a service. So the client asks the nodes for the enrolled subjects, and
+//! trusts what a majority of the nodes lists.
 
 use redlatch_base::Role;
 use redlatch_base::exit::ExitCode;
@@ -11,10 +14,11 @@ use super::Client;
 use crate::failure::Failure;
 
 impl Client {
-    /// The subjects that a majority of the nodes lists. From now on the client accepts their admitted TLS keys.
+    /// Fetches the subjects that a majority of the nodes lists. Afterwards the client accepts the TLS keys with which
+    /// these subjects were admitted.
     ///
     /// # Errors
-    /// [`Failure`] if no majority agrees. Its text says that the `wanted` thing is missing.
+    /// [`Failure`] if no majority agrees. Its text uses `wanted` to say what the caller was looking for.
     pub async fn agreed_subjects(&self, wanted: &str) -> Result<Vec<ClientIdentityV1>, Failure> {
         let voters = self.voters()?;
         let names = voters.iter().map(|(_, name)| *name);

@@ -1,6 +1,7 @@
-//! Warns of typed patterns and prefixes that match nothing in the repository today.
+//! Warns of likely typing mistakes in a proposed rule: file patterns and ref prefixes that match nothing in the
+//! repository today.
 //!
-//! Such a definition may be meant for a later file or branch, so it is not refused.
+//! Such a rule may be meant for a future file or branch, so it is not refused.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +24,7 @@ pub(crate) struct Definition {
     pub(crate) repository: String,
     /// Names the rule in a warning, such as `check test`.
     pub(crate) name: String,
-    /// Short or full beginnings of the names of refs.
+    /// Prefixes of ref names, either short (`main`) or full (`refs/heads/main`).
     pub(crate) prefixes: Vec<String>,
     /// Patterns of files and folders.
     pub(crate) patterns: Vec<String>,
@@ -32,7 +33,7 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
-    /// The prefix of a resource. `None` if it is not about refs.
+    /// The definition with the ref prefix of `scope`. `None` if the scope is not about git refs.
     pub(crate) fn of_scope(name: &str, scope: &ResourceScope) -> Option<Definition> {
         let prefix = scope.ref_prefix.to_string();
         prefix.starts_with("refs/").then(|| Definition {
@@ -43,10 +44,11 @@ impl Definition {
         })
     }
 
-    /// What matches nothing in the repository at `address`. The files come from the objects of `git`.
+    /// Returns a warning for each prefix and pattern that matches nothing in the repository at `address`. The refs are
+    /// listed at `address`, but the files are read from the objects of the local repository `git`.
     pub(crate) fn warnings(&self, git: &Git, address: &str) -> Vec<String> {
         let mut prefixes = Vec::from_iter(self.prefixes.iter().map(|it| full_ref(it)));
-        // A whole kind of refs cannot be misspelt.
+        // Skip a prefix that covers all branches or all tags, because it cannot be misspelt.
         prefixes.retain(|it| !BRANCHES.starts_with(it) && it != TAGS);
         if prefixes.is_empty() && self.patterns.is_empty() {
             return Vec::new();
@@ -65,19 +67,21 @@ impl Definition {
         let arguments = ["ls-remote", "--symref", "--end-of-options", address];
         let Ok(listed) = git.for_remote().line(&arguments) else { return false };
         let refs = listed_refs(listed.as_bytes());
-        let first = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
-        for prefix in prefixes.iter().filter(|it| first(it).is_none()) {
+        let first_match = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
+        for prefix in prefixes.iter().filter(|it| first_match(it).is_none()) {
             let tags = prefix.replacen(BRANCHES, TAGS, 1);
-            let advice = first(&tags).map(|_| format!("; {tags:?} would match a tag"));
+            let advice = first_match(&tags).map(|_| format!("; {tags:?} would match a tag"));
             warnings.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
         }
         if self.patterns.is_empty() {
             return true;
         }
+        // Test the patterns on one ref: the default branch if a prefix covers it, or else the first ref that a prefix
+        // matches, or else the default branch anyway.
         let default = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
         let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
-        let own = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first(it)));
-        let Some(branch) = own.or(default) else { return true };
+        let covered_ref = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first_match(it)));
+        let Some(branch) = covered_ref.or(default) else { return true };
         let Some(head) = refs.get(branch).map(hex::encode) else { return false };
         let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]) else { return false };
         let files = String::from_utf8_lossy(&files);
@@ -85,15 +89,17 @@ impl Definition {
         true
     }
 
-    /// `files` has a zero byte after each path.
+    /// Returns a warning for each pattern that matches no file of `branch`. `files` lists the paths, each followed by a
+    /// zero byte.
     fn unmatched_patterns(&self, files: &str, branch: &str) -> Vec<String> {
-        let fold = |text: &str| {
+        let fold_case = |text: &str| {
             if self.ignores_case { text.to_lowercase() } else { text.to_owned() }
         };
-        let files = fold(files);
+        let files = fold_case(files);
         let matches = |pattern: &str| {
+            // A pattern may name a folder or a file.
             let texts = [format!("{pattern}/**"), pattern.to_owned()];
-            let mut patterns = texts.iter().filter_map(|it| Pattern::new(&fold(it)).ok());
+            let mut patterns = texts.iter().filter_map(|it| Pattern::new(&fold_case(it)).ok());
             patterns.any(|it| files.split_terminator('\0').any(|file| it.matches(file)))
         };
         let patterns = self.patterns.iter().map(|it| plain_pattern(it));
@@ -107,7 +113,8 @@ impl Definition {
 }
 
 impl Client {
-    /// Reports what matches nothing today. Says nothing about a repository whose address this client does not know.
+    /// Warns the user of each repository, prefix and pattern in `definitions` that matches nothing today. Skips a
+    /// repository whose address this client does not know.
     pub(crate) fn warn_of_unmatched(&self, rules: &InForce, definitions: impl IntoIterator<Item = Definition>) {
         for mut definition in definitions {
             let Ok(name) = rules.named_repository(&definition.repository) else {
@@ -121,6 +128,7 @@ impl Client {
                 continue;
             };
             definition.repository = name;
+            // Read the files from the repository itself if it is local, and otherwise from the caller's clone.
             let (folder, address) = if Path::new(address).is_dir() { (address, ".") } else { (".", address) };
             let git = Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT);
             for text in definition.warnings(&git, address) {

@@ -1,4 +1,7 @@
-//! Whether a development organism runs, and how to start it.
+//! Finds out whether a development organism is running, and tells the user how to start it.
+//!
+//! `redlatch dev` holds a lock file in the organism's folder while it runs. If `dev` has ended, a client gives up
+//! early, and its failure names the command that starts the organism.
 
 use std::fs::File;
 use std::net::{SocketAddr, TcpStream};
@@ -17,6 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 const NOT_RUNNING: &str = "this development organism is not running";
 
 impl ClientConfig {
+    /// The folder of the development organism. `None` if the configuration does not belong to such a folder.
     pub(crate) fn development_folder(&self) -> Option<&Path> {
         self.genesis.parent().filter(|it| it.join("DEVELOPMENT").exists())
     }
@@ -28,13 +32,15 @@ impl ClientConfig {
         Some(lock.try_lock_shared().is_err())
     }
 
-    /// Whether `redlatch dev` has run this organism and has ended. False if a process that was started by hand listens.
+    /// Whether `redlatch dev` has run this organism and has ended. False if any process of the organism still listens,
+    /// for example because it was started by hand.
     pub(crate) fn has_dev_ended(&self) -> bool {
         let parties = self.nodes.values().chain(self.verifiers.values()).chain([&self.sentinel, &self.actuator]);
         self.is_locked() == Some(false) && parties.filter(|it| !it.is_empty()).all(|it| is_down(it))
     }
 
-    /// How to start a development organism in which no node runs, and which no `dev` is starting.
+    /// The hint that says how to start the development organism. `None` if this is no development organism, if a node
+    /// is running, or if `redlatch dev` is starting the organism.
     pub(crate) fn start_hint(&self) -> Option<String> {
         let folder = self.development_folder()?.canonicalize().ok()?;
         let folder = escape::shell_word(&folder.to_string_lossy());
@@ -42,22 +48,23 @@ impl ClientConfig {
         are_down.then(|| format!("{NOT_RUNNING}: start it with redlatch dev {folder}"))
     }
 
-    /// Says in a failure how to start a development organism that is not running.
+    /// Adds the hint on how to start the development organism, if the failure is an outage and the organism is not
+    /// running.
     #[must_use]
     pub fn with_start_hint(&self, failure: Failure) -> Failure {
         if failure.code != ExitCode::Unavailable {
             return failure;
         }
         let Some(start) = self.start_hint() else { return failure };
-        // The general advice for an outage only leads back to this hint.
+        // Replace the general hint for an outage, because following it would only lead the user to the start hint.
         let is_general = failure.hint == ProcessError::hint(&CallError::Unavailable(String::new()));
         if is_general && self.has_dev_ended() {
             let command = start.trim_start_matches(NOT_RUNNING).trim_start_matches(": ");
             return Failure { text: NOT_RUNNING.to_owned(), ..failure }.hint(command);
         }
         match &failure.hint {
-            Some(own) => {
-                let both = format!("{start}; then: {own}");
+            Some(original) => {
+                let both = format!("{start}; then: {original}");
                 failure.hint(both)
             }
             None => failure.hint(start),

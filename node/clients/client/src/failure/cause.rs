@@ -1,6 +1,6 @@
-//! The causes that a program can act on, with the words and the hint for each.
+//! The causes of a `Failure` that a program can act on, with the standard description and the hint for each cause.
 
-/// Why a call has failed, where its exit code and its refusal do not say enough.
+/// Why a call has failed, for the cases in which its exit code and its refusal do not say enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureCause {
@@ -16,15 +16,15 @@ pub enum FailureCause {
     Drift,
     /// The branch already has the commit.
     AlreadyLanded,
-    /// The name of a new branch looks like a slip of the default branch.
+    /// The name of a new branch looks like a mistake for the name of the default branch.
     BranchNameSlip,
     /// An earlier intent on the same resource is not carried out yet.
     Reserved,
-    /// No grant reaches the landing. Persons can decide it.
+    /// No grant covers the landing. Persons can decide it.
     NoGrant,
     /// The proposer's grant has expired or is used up.
     GrantEnded,
-    /// The canary of the proposer's grant allows nothing more now.
+    /// The proposer's grant is still in its canary, and allows no further trial action now.
     CanarySpent,
     /// A named check has run and failed.
     CheckFailed,
@@ -55,7 +55,8 @@ pub enum FailureCause {
 }
 
 impl FailureCause {
-    /// The cause in words. The journal stores them in withdrawals, so the words must not change.
+    /// The standard description of the cause, or an empty text if there is none. The descriptions must not change: the
+    /// journal stores them in withdrawals, and the client recognizes the cause by them.
     pub(crate) fn words(self) -> &'static str {
         match self {
             Self::Stopped => "a RED or another stop covers this intent",
@@ -71,7 +72,7 @@ impl FailureCause {
             Self::StopPathUntested => "the stop path has no recent successful test",
             Self::VerifiersOffline => "too many verifiers are offline",
             Self::RosterChanged => "the nodes or the verifiers have changed during the ballot",
-            // These failures have words of their own, with the names involved.
+            // For these causes, each failure builds its own text, with the names involved.
             Self::LandingUnreported
             | Self::Drift
             | Self::BranchNameSlip

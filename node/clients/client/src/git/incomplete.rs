@@ -1,4 +1,5 @@
-//! Fetches what a shallow or partial clone lacks, from the remote that the clone came from.
+//! Fetches what a shallow or partial clone lacks, from the remote that the clone came from. A *shallow* clone lacks old
+//! commits. A *partial* clone has all commits, but lacks some of their files.
 //!
 //! These calls follow the clone's own configuration. So use them only on the caller's own clone. They add objects, and
 //! change no ref.
@@ -37,7 +38,8 @@ impl Git {
         Git { is_lazy: true, ..self }
     }
 
-    /// Whether a shallow clone ends before the histories of two commits meet. Git then mistakes a commit for a root.
+    /// Whether a shallow clone ends before the histories of two commits meet. The sign is a commit without parents in
+    /// only one of the two histories, because git mistakes the last commit of a shallow clone for a root.
     pub(crate) fn is_cut_between(&self, one: &ObjectId, other: &ObjectId) -> Result<bool, GitError> {
         Ok(self.is_shallow() && !self.run(&["rev-list", "--max-parents=0", &format!("{one}...{other}")])?.is_empty())
     }
@@ -53,16 +55,17 @@ impl Git {
         let Some(remote) = self.promisor() else {
             return Ok(0);
         };
-        // Git marks each boundary commit with a leading `-`.
+        // List the commits with their boundary, and remove the leading `-` with which git marks a boundary commit.
         let commits = self.line(&[&["rev-list", "--boundary"], commits].concat())?.replace('-', "") + "\n";
-        let list = ["rev-list", "--objects", "--quiet", "--missing=print", "--no-walk", "--stdin"];
+        let list_missing = ["rev-list", "--objects", "--quiet", "--missing=print", "--no-walk", "--stdin"];
         let options = ["--filter=blob:none", "--stdin", "--end-of-options", &remote];
         let fetch = [&["-c", "fetch.negotiationAlgorithm=noop"], &FETCH_OBJECTS[..], &options].concat();
         let mut count = 0;
-        // The first round can bring trees, which name more files.
+        // Fetch in two rounds, because the first round can bring trees that refer to further missing files.
         for _ in 0..2 {
-            let listed = self.run_with_input(&list, commits.as_bytes())?;
+            let listed = self.run_with_input(&list_missing, commits.as_bytes())?;
             let lines = listed.split_inclusive(|byte| *byte == b'\n');
+            // Git marks each missing object with a leading `?`.
             let missing: Vec<&[u8]> = lines.filter_map(|it| it.strip_prefix(b"?")).collect();
             if missing.is_empty() {
                 break;

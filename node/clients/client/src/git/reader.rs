@@ -1,8 +1,9 @@
-//! Reads the sizes and contents of objects from one running `git cat-file`, in place of a process for each call.
+//! Reads the sizes and contents of objects from one running `git cat-file`, instead of starting a process for each
+//! call. `Git::run_with_input` tries this first, if the `Git` was made with `with_reader`.
 //!
-//! The process gets only full object ids, and an id determines its object. So no answer depends on a ref, and none can be
-//! stale. Git finds objects that have arrived or were repacked since its start. If an object is missing or the process
-//! fails, the call starts its own git, which then gives the usual output.
+//! The process gets only full object ids, and an id determines its object. So no answer depends on a ref, and no answer
+//! can be stale. The process also finds objects that have arrived or were repacked since its start. If an object is
+//! missing or the process fails, the call starts its own git, which then gives the usual output.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
@@ -10,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Git, ObjectId};
 
-/// Most objects of a call that uses the running process. Each object costs a round trip.
+/// A call for more objects than this starts its own git, because each object costs a round trip to the running process.
 const OBJECTS_MAX: usize = 128;
 
 /// The process, which starts with the first call and ends on drop.
@@ -25,13 +26,15 @@ struct Process {
 }
 
 impl Git {
-    /// Keeps one process that reads objects, until the last clone of the result is dropped. That process keeps deleted
-    /// packs open, so a service must drop the result from time to time.
+    /// Returns a `Git` that reads objects through one long-running process. The process ends when the last clone of
+    /// that `Git` is dropped. Until then it keeps deleted packs open, so a service must drop the `Git` from time to
+    /// time.
     pub(crate) fn with_reader(self) -> Git {
         Git { reader: Some(Arc::default()), ..self }
     }
 
-    /// What git would print for these arguments and this input. `None` if the running process cannot tell.
+    /// Returns what git would print for these arguments and this input. `None` if the running process cannot serve the
+    /// call, so that the caller must start git.
     pub(super) fn read_objects(&self, arguments: &[&str], input: &[u8]) -> Option<Vec<u8>> {
         let reader = self.reader.as_ref()?;
         let wants_contents = match arguments {
@@ -43,7 +46,8 @@ impl Git {
         let ids: Option<Vec<_>> = names.map(|it| Some(ObjectId::of_bytes(&hex::decode(it).ok()?)?.0)).collect();
         let ids = ids.filter(|it| it.len() <= OBJECTS_MAX)?;
         let mut kept = reader.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // A failure drops the process, because unread bytes would become the next reply.
+        // Take the process out, and put it back only after a success. After a failure, its unread bytes would be
+        // mistaken for the next reply.
         let mut process = kept.take().or_else(|| Process::start(self))?;
         let mut printed = Vec::new();
         for id in ids {
@@ -61,7 +65,8 @@ impl Process {
         Some(Process { input: child.stdin.take()?, output: BufReader::new(child.stdout.take()?), child })
     }
 
-    /// Appends the size of an object, or its content between two line feeds.
+    /// Appends to `printed` the size of an object, or its content between two line feeds. `None` if the object is
+    /// missing, or the process fails.
     fn print(&mut self, id: &ObjectId, wants_content: bool, printed: &mut Vec<u8>) -> Option<()> {
         let verb = if wants_content { "contents" } else { "info" };
         self.input.write_all(format!("{verb} {id}\n").as_bytes()).ok()?;
@@ -75,6 +80,7 @@ impl Process {
             return Some(());
         }
         printed.push(b'\n');
+        // Git's own line feed after the content is the one extra byte.
         let mut content = (&mut self.output).take(size.checked_add(1)?);
         content.read_to_end(printed).ok()?;
         (content.limit() == 0).then_some(())
@@ -83,7 +89,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // This fails only if git has ended.
+        // Ignore errors: killing fails only if git has already ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -37,11 +37,11 @@ pub fn reason(messages: &str) -> String {
     [first, &[middle], last].concat().join("; ")
 }
 
-/// The lines of git and of the remote side, without the prefixes that tell them apart.
+/// Splits git's messages into lines, and removes the prefix `remote:` from the lines of the remote side.
 pub fn lines(messages: &str) -> impl Iterator<Item = &str> {
     messages.split(['\n', '\r']).map(|line| {
         let line = line.strip_prefix("remote:").unwrap_or(line).trim();
-        // A ref line of `push --porcelain` has a mark, the ref and the result.
+        // For a rejected ref, `push --porcelain` prints `!`, the ref and the result. Keep only the result.
         match line.strip_prefix("!\t") {
             Some(line) => line.rsplit('\t').next().unwrap_or(line),
             None => line,
@@ -65,7 +65,7 @@ fn is_advice(line: &str) -> bool {
         .any(|it| line.starts_with(it))
 }
 
-/// Whether a line counts as the reason only if there is no better one.
+/// Whether a line is a warning or a vague message. Such a line is shown only if no other line gives a reason.
 fn is_side_note(line: &str) -> bool {
     line.ends_with(NO_REMOTE_ANSWER) || line.starts_with("warning: ") || line.starts_with("Warning: ")
 }

@@ -3,6 +3,8 @@
 //!
 //! The caller cannot change the rules about objects (replace refs, hooks, other object folders). [`super::Git`] sets
 //! them for every call.
+//!
+//! If a connection fails, this module also finds the *obstacle*, such as missing credentials, in git's messages.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -13,8 +15,8 @@ use redlatch_base::exit::ExitCode;
 use super::reason::{NO_REMOTE_ANSWER, lines};
 use crate::environment;
 
-/// Variables that say how to connect, without their prefix `GIT_`. All others are removed, because they select
-/// repositories and objects, or change how git uses them.
+/// The `GIT_` variables that are passed on because they say how to connect, listed without that prefix. Git's other
+/// variables are removed, because they select repositories and objects, or change how git uses them.
 const PASSED: [&str; 12] = [
     "ALLOW_PROTOCOL",
     "ASKPASS",
@@ -32,8 +34,7 @@ const PASSED: [&str; 12] = [
 /// Prefixes of more such variables.
 const PASSED_FAMILIES: [&str; 5] = ["CONFIG_KEY_", "CONFIG_VALUE_", "HTTP_", "PROXY_SSL_", "SSL_"];
 
-/// Protocols that are never used. The first two are not protected against changes on the way, and the last runs a
-/// command.
+/// Protocols that are never used. `http` and `git` do not protect the data against tampering, and `ext` runs a command.
 const UNSAFE_PROTOCOLS: [&str; 3] = ["http", "git", "ext"];
 
 /// Settings that override the caller's configuration.
@@ -64,25 +65,27 @@ pub(super) fn variables(all: impl Iterator<Item = (OsString, OsString)>) -> impl
 fn passes(name: &str) -> bool {
     match name.strip_prefix("GIT_") {
         Some(rest) => PASSED.contains(&rest) || PASSED_FAMILIES.iter().any(|it| rest.starts_with(it)),
-        // A gate on this machine has its own configuration.
+        // Remove redlatch's variables. A push to a local repository starts its git gate, which has its own
+        // configuration.
         None => !name.starts_with("REDLATCH_"),
     }
 }
 
-/// Removes the unsafe protocols from a list. The variable would otherwise override [`SETTINGS`].
+/// Removes the unsafe protocols from the value of `GIT_ALLOW_PROTOCOL`. That variable would otherwise override
+/// [`SETTINGS`].
 fn safe_protocols(listed: &str) -> String {
     let safe = listed.split(':').filter(|it| !UNSAFE_PROTOCOLS.contains(it));
     safe.collect::<Vec<_>>().join(":")
 }
 
 /// Prefixes of git settings that say how to connect.
-const KEYS: [&str; 7] =
+const CONNECTION_KEYS: [&str; 7] =
     ["core.askpass", "core.gitproxy", "core.sshcommand", "credential.", "http.", "ssh.variant", "url."];
 
 /// The connection settings of the repository in the current folder, as variables for another git call.
 ///
-/// Git reads these settings only for calls in the same repository. They are read with the caller's own git, so that its
-/// check of the repository's owner applies.
+/// A call in another repository needs the variables, because git would not read these settings there. This function
+/// runs git with the caller's unchanged environment, so that git's check of the repository's owner applies.
 pub fn settings_around_caller() -> Vec<(String, String)> {
     let listed = Command::new("git").args(["config", "--list", "-z", "--show-scope"]).stdin(Stdio::null()).output();
     let listed = listed.map_or(Vec::new(), |output| output.stdout);
@@ -90,7 +93,8 @@ pub fn settings_around_caller() -> Vec<(String, String)> {
     as_variables(&String::from_utf8_lossy(&listed), caller_count.unwrap_or(0))
 }
 
-/// Converts a list of scopes, keys and values to variables. Their numbers start after those that the caller has set.
+/// Converts the repository's connection settings in the output of `git config --list -z --show-scope` to numbered
+/// `GIT_CONFIG_` variables. The numbers start at `caller_count`, after the variables that the caller has set.
 fn as_variables(listed: &str, caller_count: usize) -> Vec<(String, String)> {
     let mut words = listed.split('\0');
     let entries = std::iter::from_fn(|| Some((words.next()?, words.next()?)));
@@ -98,7 +102,7 @@ fn as_variables(listed: &str, caller_count: usize) -> Vec<(String, String)> {
         .filter(|(scope, _)| ["local", "worktree"].contains(scope))
         // A key without a value means true.
         .map(|(_, setting)| setting.split_once('\n').unwrap_or((setting, "true")))
-        .filter(|(key, _)| KEYS.iter().any(|it| key.starts_with(it)));
+        .filter(|(key, _)| CONNECTION_KEYS.iter().any(|it| key.starts_with(it)));
     let mut variables = Vec::new();
     let mut count = caller_count;
     for (key, value) in settings {
@@ -125,7 +129,8 @@ pub enum Obstacle {
     Silence,
 }
 
-/// Parts of git's messages, and what they mean. The first match counts.
+/// Parts of git's messages, and what they mean. The first part that matches decides. The messages are compared after
+/// `without_address` has removed the text in quotes.
 const OBSTACLE_SIGNS: [(&str, Obstacle); 26] = [
     // A configuration file that cannot be read.
     ("unable to access '/'", Obstacle::Settings),
@@ -164,7 +169,8 @@ pub fn obstacle(messages: &str) -> Option<Obstacle> {
     found.map(|(_, obstacle)| *obstacle)
 }
 
-/// Removes the address from a line, because it could contain any word. For a path, keeps the first character.
+/// Removes the quoted address from a line, because an address could contain any word and so match a sign. Of an
+/// absolute path, the leading `/` stays.
 fn without_address(line: &str) -> String {
     let mut parts = line.splitn(3, '\'');
     match (parts.next(), parts.next(), parts.next()) {

@@ -5,7 +5,8 @@
 //!                                                     └─▶ declined: done
 //! ```
 //!
-//! A challenge is the text that one person must sign for one intent. The journal issues it.
+//! A *challenge* is the text that one person must sign for one intent. The journal issues it. A *question* is the
+//! intent together with its challenge, and an *assertion* is the authenticator's signature of the person's answer.
 //!
 //! The calls do not trust the nodes. [`person`] verifies intent and challenge with the trust policy, and renders
 //! the text itself. The authenticator signs exactly that text. The caller shows it to the person.
@@ -40,8 +41,8 @@ use person::{Answer, Person, Question, Recorded};
 
 pub use crate::intent::frozen::fetch_intent;
 
-/// How often the approval is sent again while other approvals are missing. Below the feature level at which the
-/// journal records approvals, a new leader does not have it.
+/// How often the approval is sent again while other approvals are missing. At low feature levels the journal does not
+/// record approvals, so a new leader would otherwise lack this approval.
 const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A person's approval of an intent.
@@ -69,6 +70,7 @@ impl Client {
         let client = &self.for_call().await?;
         let answer = approve(client, request, confirm).await;
         let Err(mut failure) = answer else { return answer };
+        // If the intent's landing request has gone on without this intent, tell the person what to do instead.
         if failure.code == ExitCode::Refused
             && let Ok(intent) = fetch_intent(client, request.intent).await
         {
@@ -95,6 +97,7 @@ async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> R
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
     decider.send_approval(&question, &approval, until).await?;
     let completion = decider.wait(request.intent, &approval, until).await?;
+    // After a reset, say how to restore the grants that need it.
     if let ActionPayload::ResetFrozen(reset) = &intent.payload
         && let Some(step) = decider.person.in_force().step_after(reset)
     {
@@ -117,7 +120,7 @@ pub(crate) struct Decider<'a> {
 }
 
 impl<'a> Decider<'a> {
-    /// The person of the client's authenticator.
+    /// Finds the owner of the client's authenticator, and the authenticator's enrolled key.
     ///
     /// # Errors
     /// [`Failure`] if the person has no enrolled authenticator.
@@ -136,7 +139,8 @@ impl<'a> Decider<'a> {
         Ok(Decider { client, person: person.with_name(owner), key })
     }
 
-    /// Gets the question of a new request, or that of an earlier attempt.
+    /// Opens a challenge, and returns the question. If an earlier attempt with `event_id` has already opened a
+    /// challenge, returns the question with that challenge.
     async fn question(
         &self,
         intent: IntentDigest,
@@ -144,8 +148,8 @@ impl<'a> Decider<'a> {
         content: Content,
     ) -> Result<Question, Failure> {
         let digest = content.digest()?;
-        let (request, first) = self.person.request(event_id, digest).await?;
-        match first {
+        let (request, earlier_outcome) = self.person.request(event_id, digest).await?;
+        match earlier_outcome {
             None => self.person.question(intent, &request).await,
             Some(_) => self.person.earlier_question(intent, &request).await,
         }
@@ -160,7 +164,8 @@ impl<'a> Decider<'a> {
         self.ask_authenticator(relying_party, &question.to_sign(answer))
     }
 
-    /// Signs a value that is not about an intent. The value is its own challenge, and the journal judges the key.
+    /// Signs a value that is not about an intent. The value itself serves as the challenge. This function does not
+    /// check whether the key may sign it, because the journal does.
     ///
     /// # Errors
     /// [`Failure`] if the authenticator cannot be used.
@@ -174,7 +179,8 @@ impl<'a> Decider<'a> {
         self.person.name()
     }
 
-    /// The relying party for which the key was made, and an origin of it.
+    /// The id of the relying party for which the key was made, and the first web origin that the constitution lists for
+    /// it.
     fn relying_party(&self) -> Result<(&Text, &Text), Failure> {
         let constitution = &self.person.in_force().constitution;
         let relying_party = constitution.relying_party_of(&self.key);
@@ -191,7 +197,8 @@ impl<'a> Decider<'a> {
         authenticator::answer(file, rp_id.as_str(), origin.as_str(), value)
     }
 
-    /// Sends the approval to the leader.
+    /// Sends the approval to the leader. A refusal counts as success if it only means that the approval is not needed
+    /// any more, or has arrived before.
     async fn send_approval(&self, question: &Question, approval: &Support, until: Monotonic) -> Result<(), Failure> {
         let response = match self.person.submit(approval.clone(), until).await? {
             Ok(Recorded { persons, required, .. }) => {
@@ -223,7 +230,8 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// Waits until the intent takes effect. Meanwhile, sends the approval again and again.
+    /// Waits until the intent takes effect or, for a review, until it is approved. Meanwhile, sends the approval again
+    /// and again.
     async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<Completion, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
         let completed = async {
@@ -243,7 +251,8 @@ impl<'a> Decider<'a> {
     async fn resend(&self, approval: &Support) -> Infallible {
         loop {
             world::sleep(RESEND_INTERVAL).await;
-            // The leader refuses it once a decision exists. The journal then shows the outcome.
+            // Ignore the reply. The leader refuses the approval once a decision exists, and `wait` then finds the
+            // outcome in the journal.
             let sent = self.client.nodes.support(approval.clone(), RESEND_INTERVAL);
             let _ = sent.await;
         }

@@ -1,10 +1,13 @@
-//! Earned autonomy: the numbers of agents and reviewers, and the marks with which persons report errors.
+//! Earned autonomy: the track records of agents and reviewers, and the marks with which persons report errors.
+//! `redlatch autonomy` shows these records.
 //!
 //! ```text
 //!   nodes ══ leaves, signed head ══▶ Ledger ──▶ report: cases, errors, what is missing, the next command
 //! ```
 //!
-//! The client counts for itself. It believes no number from a node or a runner.
+//! The client trusts no number from a node or a runner. It replays the journal's leaves into a *ledger*, which holds
+//! the resulting state and the cases and errors of each subject. That replay is called a *count*. A ledger is *proven*
+//! if its hash matches a head that the nodes have signed.
 
 mod mark;
 mod report;
@@ -32,7 +35,8 @@ use stored::StoredCount;
 pub use report::report;
 
 impl Client {
-    /// The numbers of one subject, or of all. Reads only the leaves that `ledger` lacks, and none without a rule.
+    /// The track record of one subject, or of all subjects. Reads only the leaves that `ledger` lacks. Without an
+    /// evidence rule, reads no leaves.
     ///
     /// # Errors
     /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
@@ -53,13 +57,14 @@ impl Client {
         Ok(answer)
     }
 
-    /// Reads the new leaves, and proves the whole ledger by a fresh signed head. After a recovery it begins again. A call
-    /// that fails or is cancelled keeps its progress, and the next call proves that too.
+    /// Adds the new leaves to `ledger`, and proves the whole ledger by a fresh signed head. If the ledger does not
+    /// match that head, as after a recovery, the count begins again at leaf 0. A call that fails or is cancelled leaves
+    /// its progress in `ledger`, and the next call proves those leaves too.
     ///
     /// An empty ledger begins with the count that an earlier call has stored in the client's state folder.
     ///
     /// # Errors
-    /// [`Failure`] if no node answers, or if the leaves are not those of the head.
+    /// [`Failure`] if no node answers, or if the leaves do not match the signed head.
     pub async fn catch_up(&self, ledger: &mut Ledger) -> Result<(), Failure> {
         self.count(ledger).await.map(drop)
     }
@@ -70,7 +75,8 @@ impl Client {
         let folder = client.config().state.clone();
         let journal = client.journal();
         let open = move || StoredCount::open(&folder, &journal);
-        // Read the file before the head: another process may store a longer count meanwhile.
+        // Read the file before fetching the head. In the other order, another process could meanwhile store a count
+        // that goes beyond that head.
         if ledger.size() == 0 {
             let open = open.clone();
             *ledger = world::blocking(move || open()?.read()).await.unwrap_or_default();
@@ -85,8 +91,8 @@ impl Client {
         Ok(ledger.size() - first)
     }
 
-    /// Reads and proves the leaves that `ledger` lacks, and returns the position of the first. `observe` sees each new
-    /// event, with the ledger that contains it.
+    /// Reads and proves the leaves that `ledger` lacks, and returns the position of the first new leaf. Calls `observe`
+    /// for each new event, after the ledger has applied that event.
     async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let head = client.fresh_head().await?;
@@ -120,7 +126,8 @@ impl Client {
         }
     }
 
-    /// A head above every leaf so far. The nodes' signatures suffice, because a demotion must not wait for witnesses.
+    /// Fetches and verifies a signed head that covers every leaf written so far. The nodes' signatures suffice, because
+    /// a demotion must not wait for witnesses.
     pub async fn fresh_head(&self) -> Result<Verified, Failure> {
         let size = self.signed_status().await?.record().tree_size;
         let last = At::Position(size.saturating_sub(1));

@@ -1,7 +1,9 @@
-//! Who can decide about the organism, and whether the others could do so without one of them.
+//! Finds the persons who can decide changes to the organism, and whether the others could still decide if one person
+//! were absent. `governance` lists these persons, and `propose` warns of a change that makes the organism depend on
+//! one.
 //!
-//! The journal refuses a change after which nobody could govern. It cannot help if the last person loses their key. So
-//! this module says beforehand on whom the organism depends.
+//! The journal refuses a change after which no person could govern. But it cannot help if the last person loses their
+//! key. So this module warns beforehand.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +16,12 @@ use redlatch_types::records::{
 
 use crate::in_force::InForce;
 
-/// Actions with which persons can repair an organism. The journal counts persons by the same actions.
+/// Actions with which persons can repair an organism. The journal uses the same actions when it checks that enough
+/// persons can govern.
 pub const RECOVERY_ACTIONS: [ActionClass; 3] =
     [ActionClass::ConstitutionAmend, ActionClass::KeyChange, ActionClass::ResetFrozen];
 
-/// A person who can approve, or who is the only one who can propose.
+/// A person who can approve, or who is the only person who can propose.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decider {
     /// The person.
@@ -36,7 +39,8 @@ pub(crate) struct Decider {
 /// Why each person enrols two keys.
 pub const SECOND_KEY: &str = "a person with one key is locked out when it is lost: enrol a second one";
 
-/// Everyone who matters for decisions about the organism, in the order of their names.
+/// The persons who can approve changes to the organism, and any proposer without whom no change could be decided.
+/// Sorted by name.
 pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
     let proposers = proposers(rules);
     let keys = usable_keys(rules);
@@ -53,7 +57,7 @@ pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
     deciders.filter(|it| it.can_approve || !it.may_be_absent).collect()
 }
 
-/// What the proposer of a change should know about the persons after it.
+/// Notes and warnings for the proposer of a change, about how the change affects who can decide.
 pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     let new_person = new_person(change).map(|name| {
         format!(
@@ -76,7 +80,7 @@ pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     notes.chain(single_key).chain(realms).collect()
 }
 
-/// The realms that too few persons have in their scopes after the change, and enough had before.
+/// The realms in which enough persons can approve now, but too few could after the change.
 fn new_realms_without_approvers(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     if rules.feature_level < TEAM_LEVEL {
         return Vec::new();
@@ -100,7 +104,8 @@ fn new_single_keys(rules: &InForce, change: &ActionPayload) -> Vec<SubjectId> {
     persons
 }
 
-/// Whether a person's keys are a single one that is not in a file. A file can be copied.
+/// Whether a person has only one key, and that key is on a device. A key in a file does not count, because the file can
+/// be copied.
 fn is_single_device(keys: &[&HumanKeyV1]) -> bool {
     matches!(keys, [key] if key.attestation_class != AttestationClass::Software)
 }
@@ -118,17 +123,17 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
     }
 }
 
-/// The persons on whom the organism depends after the change. `None` if it depends on nobody else than now, unless the
-/// change leaves a single person who can approve.
+/// If the change makes the organism more dependent, returns the names of all persons without whom it could then not
+/// decide. That is the case if a further person becomes indispensable, or if the change leaves a single approver.
 fn new_dependence(rules: &InForce, change: &ActionPayload) -> Option<String> {
     let after = after(rules, change);
-    let now = needed(rules);
-    let then = needed(&after);
-    let left = approvers(&after).len();
-    let leaves_one = left == 1 && approvers(rules).len() > 1;
-    let depends_more = leaves_one || then.iter().any(|it| !now.contains(it));
-    // The journal refuses a change that leaves nobody.
-    (left > 0 && depends_more).then(|| then.join(" or "))
+    let needed_before = needed(rules);
+    let needed_after = needed(&after);
+    let approvers_after = approvers(&after).len();
+    let leaves_one = approvers_after == 1 && approvers(rules).len() > 1;
+    let depends_more = leaves_one || needed_after.iter().any(|it| !needed_before.contains(it));
+    // A change that leaves no approver needs no warning, because the journal refuses it.
+    (approvers_after > 0 && depends_more).then(|| needed_after.join(" or "))
 }
 
 /// The persons that the organism cannot decide without.
@@ -137,7 +142,7 @@ fn needed(rules: &InForce) -> Vec<String> {
     deciders.map(|it| it.person.to_string()).collect()
 }
 
-/// The rules after a change, as far as they say who can decide.
+/// The rules as they would be after a change. Applies only the parts of the change that affect who can decide.
 fn after(rules: &InForce, change: &ActionPayload) -> InForce {
     let mut after = rules.clone();
     match change {
@@ -151,6 +156,7 @@ fn after(rules: &InForce, change: &ActionPayload) -> InForce {
                     user.scopes.push(added.repository.name.clone());
                 }
             }
+            // Replace the subject's record by its new record. A revoked subject is only removed.
             let subject = change.record(|id| rules.subjects.iter().find(|it| it.subject_id == *id));
             let name = match (&**change, &subject) {
                 (SubjectPayload::Revoke(name), _) => name,
@@ -161,13 +167,13 @@ fn after(rules: &InForce, change: &ActionPayload) -> InForce {
             after.subjects.extend(subject);
         }
         ActionPayload::KeyChange(change) => {
-            let (old, key) = match &**change {
+            let (removed_id, added_key) = match &**change {
                 KeyPayload::Enrol(key) => (None, Some(key)),
                 KeyPayload::Rotate(old, key) => (Some(old), Some(key)),
                 KeyPayload::Revoke(old) => (Some(old), None),
             };
-            after.human_keys.retain(|it| Some(&it.id()) != old);
-            after.human_keys.extend(key.cloned());
+            after.human_keys.retain(|it| Some(&it.id()) != removed_id);
+            after.human_keys.extend(added_key.cloned());
         }
         _ => {}
     }
@@ -181,10 +187,11 @@ fn can_decide_without(
     approvers: &BTreeSet<&SubjectId>,
     required: u64,
 ) -> bool {
-    let left = approvers.len() - usize::from(approvers.contains(absent));
-    let mut present = proposers.iter().filter(|it| **it != absent);
-    present.any(|&proposer| {
-        let others = left - usize::from(approvers.contains(proposer));
+    let present_approvers = approvers.len() - usize::from(approvers.contains(absent));
+    let mut present_proposers = proposers.iter().filter(|it| **it != absent);
+    present_proposers.any(|&proposer| {
+        // A proposer cannot approve their own change.
+        let others = present_approvers - usize::from(approvers.contains(proposer));
         others as u64 >= required
     })
 }
@@ -194,8 +201,8 @@ fn approvers(rules: &InForce) -> BTreeSet<&SubjectId> {
     usable_keys(rules).into_keys().collect()
 }
 
-/// The keys that can decide every recovery action, by person. A client of a person does not count as another person.
-/// The journal counts such clients only below `APPROVAL_LEVEL`.
+/// The keys that can decide every recovery action, by person. A subject that acts for a person does not count as
+/// another person here. The journal counts it as another person only below `APPROVAL_LEVEL`.
 fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
     let subjects = rules.subjects.iter().filter(|it| is_active(it));
     let subjects = subjects.filter(|it| rules.feature_level < TEAM_LEVEL || it.has_scope(ORGANISM_REALM));
@@ -211,7 +218,8 @@ fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
     keys
 }
 
-/// Persons with a client that can propose changes to the organism. A client without a person counts as one.
+/// Persons with a client that can propose changes to the organism. A client that acts for no person counts as a person
+/// itself.
 fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
     let can_propose = |it: &&ClientIdentityV1| {
         let mut scopes = it.scopes.iter();

@@ -1,12 +1,13 @@
-//! The drill that proves a rollback, as the evidence rule demands before a higher mode.
+//! `redlatch red drill`: proves that a rollback works, by landing a harmless commit on a scratch branch and undoing it
+//! with a RED. The evidence rule demands this proof before the organism changes to a higher mode.
 //!
 //! ```text
 //!   commit ─▶ landing on the scratch branch ─▶ RED with rollback ─▶ the gate undoes it ─▶ proposal of the reset
 //!                  └ persons approve                                                          └ persons approve
 //! ```
 //!
-//! Each step is the ordinary one, and needs only the operator's key. A RED on an intent also stops its proposer. So an
-//! operator lands, and no agent is stopped or loses a tier.
+//! Each step uses the ordinary code path, and needs only the operator's key. A RED on an intent also stops the intent's
+//! proposer. That is why an operator proposes the landing: no agent is then stopped or loses a tier.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -40,9 +41,11 @@ const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(300);
 /// Where to run a drill.
 #[derive(Clone, Debug)]
 pub struct Drill {
-    /// Path or URL of the gated repository. If empty, the configuration or the remote of `source` says it.
+    /// Path or URL of the gated repository. If empty, the address comes from the configuration, or from the remote of
+    /// `source`.
     pub repo: String,
-    /// The repository's name in grants. Not needed if `repo` tells it, or if the operator may use only one.
+    /// The repository's name in grants. Not needed if `repo` identifies the repository, or if the operator may use only
+    /// one repository.
     pub repository: Option<Name>,
     /// A clone of the repository. Its refs, index and files stay as they are.
     pub source: PathBuf,
@@ -60,8 +63,8 @@ impl Drill {
 }
 
 impl Client {
-    /// Lands a commit on the scratch branch, has a RED roll it back, and proposes the reset of that RED. Waits for the
-    /// persons who decide the landing. The drill counts once persons have also approved the reset.
+    /// Lands a commit on the scratch branch, raises a RED that rolls it back, and proposes the reset of that RED. Waits
+    /// for the persons who decide the landing. The drill counts once persons have also approved the reset.
     ///
     /// # Errors
     /// [`Failure`] if the caller is no operator, if a stop is in force, or if a step fails. After the RED, its hint says
@@ -91,8 +94,9 @@ impl Client {
     }
 }
 
-/// Refuses a drill that the journal would count as an error, that would stop real work, or whose reset could be mistaken
-/// for that of a real stop. `own_mission` is a live mission that the caller has proposed.
+/// Checks that the drill may begin. Refuses a drill that the journal would count as an error, or that would stop real
+/// work. Also refuses a drill during a stop, because the two resets could be confused. `own_mission` is a live mission
+/// that the caller has proposed.
 fn check_start(caller: &ClientIdentityV1, rules: &InForce, own_mission: Option<MissionNumber>) -> Result<(), Failure> {
     let name = &caller.subject_id;
     let (text, hint) = if rules.feature_level < TEAM_LEVEL {
@@ -138,12 +142,13 @@ async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<Landed,
         ..Land::new(&remote.address, DRILL_BRANCH, &commit.to_string())
     };
 
+    // Build on the scratch branch if it exists, and otherwise on the branch from which it will fork.
     let (reference, mut parent) = match push::remote_head(&git, &remote.address, DRILL_BRANCH, format)? {
         Some(head) => (DRILL_BRANCH.to_owned(), head),
         None => first_parent(&git, &remote, &rules)?,
     };
     rebase::fetch(&git, &remote.address, &reference, &parent, format)?;
-    // A relay cannot undo the creation of a branch.
+    // A relay cannot undo the creation of a branch. So on a forge, create the scratch branch with a separate landing.
     if reference != DRILL_BRANCH && rules.relayed.contains(remote.name.as_str()) {
         client.reporter().notice("on a forge the first drill needs two landings: this one creates the scratch branch");
         parent = commit_on(&parent)?;
@@ -164,8 +169,9 @@ fn first_parent(git: &Git, remote: &Remote, rules: &InForce) -> Result<(String, 
     Ok((reference, head))
 }
 
-/// A commit that writes [`FILE`]. No other commit has its tree, so a person's decline of it concerns no real work. The
-/// same arguments give the same commit, so a repeated command continues its open landing.
+/// Creates a commit on top of `parent` that writes [`FILE`]. No other commit has the same tree, so if a person declines
+/// it, no real work counts as refused. The same arguments give the same commit, so a repeated command continues its
+/// open landing.
 fn scratch_commit(
     git: &Git,
     parent: &ObjectId,
@@ -180,12 +186,13 @@ fn scratch_commit(
     let blob = write(&["hash-object", "-w", "--no-filters", "--stdin"], text.as_bytes())?;
 
     let listed = git.run(&["ls-tree", "-z", "--full-tree", &parent])?;
-    let own = format!("\t{FILE}\0");
-    let others = listed.split_inclusive(|it| *it == 0).filter(|it| !it.ends_with(own.as_bytes()));
+    let entry_end = format!("\t{FILE}\0");
+    let others = listed.split_inclusive(|it| *it == 0).filter(|it| !it.ends_with(entry_end.as_bytes()));
     let mut entries = Vec::from_iter(others.flatten().copied());
-    entries.extend(format!("100644 blob {blob}{own}").into_bytes());
+    entries.extend(format!("100644 blob {blob}{entry_end}").into_bytes());
     let tree = write(&["mktree", "-z", "--missing"], &entries)?;
 
+    // Use the parent's time, and not the clock, so that the commit can be reproduced.
     let time = git.line(&["log", "-1", "--no-show-signature", "--format=%ct", &parent])?;
     let author = format!("redlatch <drill@redlatch.invalid> {time} +0000");
     let commit = format!(
@@ -195,7 +202,8 @@ fn scratch_commit(
     git.resolve(&write(&["hash-object", "-w", "-t", "commit", "--stdin"], commit.as_bytes())?, format)
 }
 
-/// Waits until the landing is undone and the stop is complete. Returns the grounds of this stop, and of no other.
+/// Waits until the landing is undone and the stop is complete. Returns the numbers of the grounds that this stop has
+/// created, for the reset. The grounds of other stops are left out.
 async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) -> Result<Vec<u64>, Failure> {
     let until = Monotonic::now().plus(ROLLBACK_TIMEOUT);
     loop {
@@ -206,7 +214,7 @@ async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) 
                 return Err(Failure::new(ExitCode::Error, format!("the drill has failed: {}", report.summary)));
             }
             "undone" => {
-                // The sentinel permits no reset while the RED is open.
+                // Also wait until the sentinel has closed the RED, because it permits no reset while the RED is open.
                 let open = show::outbox(client).await?.open;
                 let mut grounds = client.in_force().await?.grounds;
                 grounds.retain(|it| it.scopes.contains(&RedScope::Intent(intent)));
@@ -225,7 +233,8 @@ async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) 
     }
 }
 
-/// A failure after which the drill's stop may be in force.
+/// Adapts a failure after which the drill's stop may be in force. Removes the event id, and adds a hint on how to end
+/// the stop.
 fn unfinished(failure: Failure) -> Failure {
     Failure { event_id: None, is_repeat: false, ..failure }.hint(
         "redlatch red show says how far the drill's stop is. Once it is complete, end it with redlatch propose reset \

@@ -1,6 +1,8 @@
-//! The current rules and parties, as a node reports them. Receipts prove the changes.
+//! Builds the answers of `redlatch governance` and `redlatch key status` from the current rules and parties. These
+//! answers are what one node reports, without a proof. Only receipts prove the changes of the rules.
 //!
-//! A grant lets a subject act without a person, within a budget. A ground is the reason why something is frozen.
+//! A grant lets a subject act without a person, within a budget. A ground is the numbered reason why a scope is
+//! stopped.
 //! A decider is a person who can approve changes to the organism.
 
 mod level;
@@ -111,6 +113,7 @@ fn owners_answer(rule: &OwnerRule) -> GovernedOwners {
     }
 }
 
+/// Describes a grant. `committed` is the number of actions that have used its budget.
 fn grant_answer((it, committed): &(AutonomyGrantV1, u64)) -> GovernedGrant {
     GovernedGrant {
         grant: it.id().to_string(),
@@ -138,7 +141,8 @@ fn tolerance(in_force: &InForce) -> Tolerance {
     Tolerance::of(&in_force.roster.verifiers, floors)
 }
 
-/// The answer of `key status`. A key needs four confirmations, so every verifier in the roster holds a share.
+/// The answer of `key status`. A group key comes into force only after all four verifiers have confirmed their shares.
+/// So `confirmed` is true whenever there is a key.
 fn status_answer(in_force: &InForce, tolerance: &Tolerance) -> KeyStatus {
     let verifiers = in_force.roster.verifiers.iter().map(|it| SeatedVerifier {
         verifier: it.verifier_id.to_string(),

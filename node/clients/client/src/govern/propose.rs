@@ -104,10 +104,11 @@ impl Client {
         self.propose_with(change, Vec::new(), terms).await
     }
 
-    /// Tries a check, and proposes it with the verdict of that trial. Persons read the verdict as the proposer's statement.
+    /// Runs a new check once through `trial`, and proposes the check with the verdict of that run. Persons see the
+    /// verdict as a statement of the proposer, not as a proof.
     ///
     /// # Errors
-    /// [`Failure`] of the trial, or as from [`Client::propose`].
+    /// The [`Failure`] of the trial, or the errors of [`Client::propose`].
     pub async fn propose_tried(
         &self,
         check: &Check,
@@ -132,6 +133,7 @@ impl Client {
     ) -> Result<Answered<Proposed>, Failure> {
         let client = &self.for_call().await?;
         let action = async |in_force: &InForce| {
+            // Some changes need a feature that the lower feature levels lack.
             if let Some(feature) = change.later_feature() {
                 in_force.check_admission_level(feature)?;
             }
@@ -145,8 +147,8 @@ impl Client {
     }
 }
 
-/// Freezes an action that [`Change`] does not have. `action` builds it from the current rules. If the same event id was
-/// already used, returns the first outcome instead, whatever the current rules are.
+/// Proposes an action for which [`Change`] has no variant. The callback `action` builds it from the current rules. If
+/// the same event id was already used, returns the first outcome instead, whatever the current rules are.
 ///
 /// # Errors
 /// [`Failure`], also if the journal refuses the action.
@@ -160,6 +162,8 @@ pub async fn propose_action(
     answer.map_err(|it| client.with_event_id(it))
 }
 
+/// Builds the action, and has the journal freeze it as an intent. If an earlier attempt with the same event id has an
+/// outcome, uses that outcome instead. If persons decide the intent, the next step is their approval.
 async fn freeze(
     client: &Client,
     content: Content,
@@ -169,9 +173,9 @@ async fn freeze(
 ) -> Result<Answered<Proposed>, Failure> {
     let (signer, in_force) = client.signer().await?;
     let digest = content.digest()?;
-    let (request, first) = client.request(&signer, terms.event_id, digest).await?;
-    let submitted = match first {
-        Some(first) => first,
+    let (request, earlier_outcome) = client.request(&signer, terms.event_id, digest).await?;
+    let submitted = match earlier_outcome {
+        Some(outcome) => outcome,
         None => {
             let (mut payload, executor) = action(&in_force).await?;
             let (now, ttl) = prepare(client, (&signer, &in_force), &mut payload, terms.ttl).await?;
@@ -192,7 +196,7 @@ async fn freeze(
 }
 
 /// Gets the measurements and the delay that the evidence rule requires, and reports what the proposer should know.
-/// Returns the state time, and a lifetime that includes the delay.
+/// Returns the current state time, and the proposal's lifetime in seconds: `ttl` plus the delay.
 async fn prepare(
     client: &Client,
     (signer, in_force): (&Signer, &InForce),
@@ -208,6 +212,7 @@ async fn prepare(
         // Write a provisional activation time into the payload: the measurements must stay valid until then.
         mode::delay(payload, in_force, now);
         let grant = in_force.grant(&signer.subject.subject_id, payload, now);
+        // Persons decide, unless the proposer has a grant for the change and the mode is FULL_AUTONOMY.
         let by_persons = grant.is_none() || in_force.epoch.active_mode != Mode::FullAutonomy;
         client.measure_for(payload, by_persons).await?;
         now = client.signed_status().await?.record().state_time;
@@ -220,8 +225,8 @@ async fn prepare(
     Ok((now, with_delay.max(ttl)))
 }
 
-/// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
-/// cut off can be repeated.
+/// Freezes a change to the organism, and returns the digest of the intent. If this subject's intent for the same change
+/// is still waiting, returns that intent instead. So an interrupted command can be repeated.
 ///
 /// # Errors
 /// [`Failure`], also if the journal refuses the change.
@@ -231,7 +236,7 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
         return Ok(digest);
     }
     let (_, ttl) = prepare(client, (&signer, &in_force), &mut payload, Terms::default().ttl).await?;
-    // The state time only serves to choose a grant. At time 0, no grant counts as expired.
+    // `intent::proposal` uses the state time only to choose a grant. At time 0, no grant counts as expired.
     let state_time = 0;
     let proposal = intent::proposal(&signer, &in_force, payload, None, state_time)?;
     let request = Request::unrepeatable();
@@ -241,7 +246,8 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
     }
 }
 
-/// The subject's intent for the same action, with its event id, if it is not over.
+/// Finds an intent of this subject that has the same payload and can still take effect. Returns its digest and its
+/// event id.
 pub(crate) async fn waiting_intent(
     client: &Client,
     (signer, in_force): (&Signer, &InForce),
@@ -255,7 +261,8 @@ pub(crate) async fn waiting_intent(
             continue;
         };
         let intent = fetch_intent(client, digest).await?;
-        // A claimed call outlives a change of the organism.
+        // An intent from an earlier autonomy epoch is void, except for a call that may be running: a claimed call
+        // outlives a change of the organism.
         let is_running = payload.call().is_some() && listed.stage == "committed";
         if intent.payload == *payload && (is_running || intent.autonomy_epoch == in_force.epoch.autonomy_epoch) {
             return Ok(Some((digest, intent.idempotency_key)));
@@ -267,7 +274,7 @@ pub(crate) async fn waiting_intent(
 /// Waits until a proposed change is in force.
 ///
 /// # Errors
-/// [`Failure`] if the intent ends, or if the time is up. In that case the intent still waits.
+/// [`Failure`] if the intent ends, or if the time is up. If the time is up, the intent still waits.
 pub async fn await_change(client: &Client, intent: IntentDigest, until: Monotonic) -> Result<(), Failure> {
     Watch::new(client, intent).await?.await_effect(until).await.map(drop)
 }
@@ -282,6 +289,7 @@ async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVaria
     }
 }
 
+/// Builds the action for a change from the current rules. Only an external effect can name an executor.
 async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64) -> Result<Action, Failure> {
     let reporter = client.reporter();
     let grant = |it| ActionPayload::GrantChange(Box::new(it));
@@ -333,6 +341,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
     Ok((payload, None))
 }
 
+/// Builds an external effect that moves a resource from an old head to a new head. `action` selects the kind of action.
 fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<Action, Failure> {
     let payload = SwapPayload {
         resource: ExternalResource { realm: swap.realm.clone(), path: text("--path", &swap.path)? },
@@ -342,7 +351,7 @@ fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Resul
     Ok((action(payload), swap.executor.clone()))
 }
 
-/// Warns of a scope that no subject has yet, because it may be a typing error.
+/// Builds the change of a subject's scopes. Warns of a scope that no subject has yet, because it may be a typing error.
 fn rescoped(
     name: &SubjectId,
     scopes: &[Name],
@@ -362,22 +371,24 @@ fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a Clien
     found.ok_or_else(|| Failure::usage(format!("no subject is named {name}")))
 }
 
+/// Converts the value of the option `what` into a `Text`.
 fn text(what: &str, value: &str) -> Result<Text, Failure> {
     Text::new(value).map_err(|error| Failure::usage(format!("{what}: {error}")))
 }
 
-fn promotion(it: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
-    let (dataset_digest, rollback_digest) = it.justification.digests(in_force)?;
-    let old = it.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
+fn promotion(request: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
+    let (dataset_digest, rollback_digest) = request.justification.digests(in_force)?;
+    let replaced = request.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
-        grant: promoted(it, old, in_force, now, reporter)?,
-        replaces_optional: old.map(AutonomyGrantV1::id),
+        grant: promoted(request, replaced, in_force, now, reporter)?,
+        replaces_optional: replaced.map(AutonomyGrantV1::id),
         dataset_digest,
         rollback_digest,
     }))
 }
 
-/// Builds a first grant, or a copy of an existing grant with the next tier.
+/// Builds the grant that a promotion gives: a copy of the grant `old` with the next tier, or a first grant if there is
+/// no `old`.
 fn promoted(
     promotion: &Promotion,
     old: Option<&AutonomyGrantV1>,
@@ -397,8 +408,8 @@ fn promoted(
             ..old.clone()
         });
     }
-    let known = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
-    if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
+    let granted_resources = in_force.grants.iter().flat_map(|(it, _)| &it.resource_environment_scope);
+    if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, granted_resources).first() {
         return Err(Failure::usage(format!("--resource {flaw}")));
     }
     let lists = [
@@ -442,6 +453,8 @@ pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
     })
 }
 
+/// Builds the reset of the stops with the numbers `grounds`, or of all stops if that list is empty. Warns if the
+/// journal will not carry out this reset.
 fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
     let mut numbers: Vec<GroundNumber> = match grounds {
         [] => in_force.grounds.iter().map(|it| it.number).collect(),

@@ -1,4 +1,7 @@
-//! What an amendment changes in the constitution.
+//! Shows a person only what an amendment changes in the constitution, instead of the whole new constitution.
+//!
+//! The *summary* of an intent is the text that a person signs. It ends with *terms*: lines with a name and a value.
+//! A *rule* is one term together with its *parts*, the indented terms that follow it.
 //!
 //! A person signs the whole new constitution, which names the digest of its predecessor. So the predecessor and the
 //! differences determine the signed text, and a node cannot hide a difference by reporting other rules.
@@ -11,9 +14,9 @@ use redlatch_types::records::{ActionPayload, AmendPayload, ConstitutionV1, Sover
 
 /// Says how to read the differences.
 const LEGEND: &str = "changes: + is added, - is removed, all other rules stay\n";
-/// The name of a rule about owners. The order of these rules matters, so all of them show if one changes.
+/// The name of a rule about owners. The order of these rules matters, so if one rule changes, all are shown.
 const OWNERS: &str = "owners of";
-/// The name of a line about an entry that reads like several entries.
+/// The label of the warning about a list entry that contains a comma, and so reads like several entries.
 const AMBIGUOUS: &str = "WARNING, one entry looks like a list";
 
 /// A name and its value.
@@ -21,8 +24,8 @@ type Term = (&'static str, String);
 
 /// The summary of an amendment, with its differences from `in_force` in place of the whole constitution.
 ///
-/// Returns `None` if the person must read the whole summary: the intent is no amendment of exactly `in_force`, it
-/// changes the order of rules, or no term differs.
+/// Returns `None` if the person must read the whole summary. That is the case if the intent does not amend exactly
+/// `in_force`, if it changes the order of rules, or if no term differs.
 pub fn short_summary(intent: &SovereignActionIntentV1, in_force: &ConstitutionV1) -> Option<String> {
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else {
         return None;
@@ -33,12 +36,14 @@ pub fn short_summary(intent: &SovereignActionIntentV1, in_force: &ConstitutionV1
     Some(format!("{start}{LEGEND}{changes}"))
 }
 
+/// The lines that show how `next` differs from `in_force`. `None` in the same cases as for `short_summary`.
 fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1) -> Option<String> {
     if in_force.digest() != next.previous_constitution_digest {
         return None;
     }
     let terms = |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })));
-    // These fields differ in every amendment. The summary's line `what` has the version and the start.
+    // These fields differ in every amendment, so keep them out of the comparison. The summary's line `what` already
+    // shows the new version, and when it takes effect.
     let old = terms(ConstitutionV1 {
         constitution_epoch: next.constitution_epoch,
         effective_at: next.effective_at,
@@ -47,14 +52,16 @@ fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1) -> Option<String> {
         ..in_force.clone()
     });
     let shows_owners = in_force.owner_rules() != next.owner_rules();
-    let mut text = difference(&old, &terms(next.clone()), |name| name.starts_with(' '), shows_owners)?;
+    let is_part: fn(&str) -> bool = |name| name.starts_with(' ');
+    let mut text = difference(&old, &terms(next.clone()), is_part, shows_owners)?;
     for entry in ambiguous_entries(in_force).union(&ambiguous_entries(next)) {
         text += &format!("{AMBIGUOUS}: {entry}\n");
     }
     (!text.is_empty()).then_some(text)
 }
 
-/// The entries of lists that contain the summary's separator. Equal terms can hide a change of such an entry.
+/// The list entries that contain ", ", with which the summary separates entries. One entry "a, b" prints like the two
+/// entries "a" and "b", so a change of such an entry may not show in the terms.
 fn ambiguous_entries(rules: &ConstitutionV1) -> BTreeSet<&Text> {
     let mut lists = vec![&rules.webauthn_origins];
     lists.extend(rules.relying_parties.iter().map(|it| &it.origins));
@@ -67,7 +74,11 @@ fn ambiguous_entries(rules: &ConstitutionV1) -> BTreeSet<&Text> {
     lists.into_iter().flatten().chain(prefixes).filter(|it| it.as_str().contains(", ")).collect()
 }
 
-/// The lines that differ. A rule is a term with the parts that follow it. `None` if the common rules differ in order.
+/// Compares two lists of terms rule by rule, and returns the lines that differ. Returns `None` if the rules that both
+/// lists have are in a different order.
+///
+/// `is_part` tells from its name whether a term belongs to the preceding rule. With `shows_owners`, unchanged rules
+/// about owners are listed too.
 fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owners: bool) -> Option<String> {
     let mut old_rules = old.chunk_by(|_, next| is_part(next.0)).peekable();
     let mut new_rules = new.chunk_by(|_, next| is_part(next.0)).peekable();
@@ -82,7 +93,10 @@ fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owner
         match (old_rules.next(), new_rules.next()) {
             (None, None) => return Some(text),
             (Some(before), Some(after)) if before[0] == after[0] => {
-                if before != after || (shows_owners && after[0].0 == OWNERS) {
+                let is_owner_rule = after[0].0 == OWNERS;
+                if before != after || (shows_owners && is_owner_rule) {
+                    // Print the rule's first term as a heading. Then compare the parts, which have no parts of their
+                    // own.
                     text += &lines("", &after[..1]);
                     text += &difference(&before[1..], &after[1..], |_| false, false)?;
                 }

@@ -1,4 +1,5 @@
-//! A person declines a frozen intent, and signs the reason.
+//! A person declines a frozen intent with their software authenticator, and signs the reason. The steps are those of an
+//! approval, which the parent module describes.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
@@ -13,7 +14,8 @@ use crate::client::request::Content;
 use crate::failure::Failure;
 use crate::intent::report::fetch_advice;
 
-/// Accepts a text that is not empty and can be signed as it is.
+/// Parses the reason that a person gives for a decline. Fails if the trimmed text is empty, or cannot be signed
+/// unchanged.
 pub fn reason(text: &str) -> Result<Text, String> {
     match text.trim() {
         "" => Err("say why you decline, so that others know what to change".to_owned()),
@@ -26,7 +28,7 @@ pub fn what_follows(ended: bool) -> &'static str {
     if ended { "the request has ended" } else { "other persons can still approve it" }
 }
 
-/// A person's no to an intent.
+/// A person's request to decline an intent.
 #[derive(Clone, Debug)]
 pub struct Decline {
     /// The intent to decline.
@@ -38,10 +40,11 @@ pub struct Decline {
 }
 
 impl Client {
-    /// Declines an intent if `confirm` agrees. It ends if it is queued, or if too few persons remain.
+    /// Declines an intent if `confirm` agrees. The decline ends the intent if the intent belongs to a landing request
+    /// in the queue, or if too few persons remain who could approve.
     ///
     /// # Errors
-    /// [`Failure`] if the journal refuses it, or if no node answers.
+    /// [`Failure`] if the journal refuses the decline, or if no node answers.
     pub async fn decline(&self, request: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
         let client = &self.for_call().await?;
         let answer = decline(client, request, confirm).await;

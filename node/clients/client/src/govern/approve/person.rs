@@ -5,6 +5,9 @@
 //!   OpenChallenge ─▶ challenge receipt ───────┴─▶ same bytes? ─▶ Question ─▶ authenticator ─▶ leader
 //! ```
 //!
+//! The *summary* is the text that describes the intent. The journal's *challenge* has that text and a nonce for one
+//! person. The client renders the summary itself, and accepts the challenge only if both texts are equal.
+//!
 //! This module has no authenticator and no screen. Its callers show the question, and let the person sign.
 
 use std::time::Duration;
@@ -59,9 +62,9 @@ pub struct Question {
 /// A person's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Yes.
+    /// The person approves.
     Approve,
-    /// Contains the reason.
+    /// The person declines, with this reason.
     Decline(Text),
 }
 
@@ -77,7 +80,7 @@ pub struct Recorded {
 }
 
 impl<'a> Person<'a> {
-    /// The owner of the client's subject. Needs no authenticator file.
+    /// The person for whom the client's subject acts. Needs no authenticator file.
     ///
     /// # Errors
     /// [`Failure`] if the client's key is not enrolled, or if no node answers.
@@ -86,12 +89,13 @@ impl<'a> Person<'a> {
         Ok(Person { name: signer.subject.person().clone(), client, signer, in_force })
     }
 
-    /// The owner of an authenticator, who may be another person than the client's. The journal then refuses to ask them.
+    /// Replaces the person's name by the name of an authenticator's owner. If that owner is not the client's person,
+    /// the journal will refuse to issue a challenge.
     pub(super) fn with_name(self, name: SubjectId) -> Person<'a> {
         Person { name, ..self }
     }
 
-    /// The person, not the client.
+    /// The name of the person, which may differ from the name of the client's subject.
     pub fn name(&self) -> &SubjectId {
         &self.name
     }
@@ -108,15 +112,15 @@ impl<'a> Person<'a> {
         keys
     }
 
-    /// The person's keys that count now, whatever actions they may decide.
+    /// The person's keys that are valid now, whatever actions they may decide.
     pub fn usable_keys(&self) -> Vec<&HumanKeyV1> {
         let is_own = |key: &&HumanKeyV1| key.subject_id == *self.name();
         let keys = self.in_force.human_keys.iter().filter(is_own);
         keys.filter(|key| self.in_force.is_usable(key)).collect()
     }
 
-    /// Opens a challenge for this person, or gets the open one. Proves intent and challenge with the trust policy, and
-    /// compares the text with the one that is rendered here.
+    /// Opens a challenge for this person, or gets the challenge that is already open. Proves intent and challenge with
+    /// the trust policy, and compares the challenge's text with the summary that this client renders.
     ///
     /// # Errors
     /// [`Failure`] if the person may not decide the intent, or if a proof or the text is wrong.
@@ -132,7 +136,8 @@ impl<'a> Person<'a> {
         self.opened_question(intent, record, request).await
     }
 
-    /// Starts a request, or continues the one with this event id. Then also returns its first outcome, if it has one.
+    /// Starts a request, or repeats the request with this event id. Also returns the outcome of the earlier attempt, if
+    /// there is an outcome.
     ///
     /// # Errors
     /// [`Failure`] if no node answers, or if the earlier attempt asked for something else.
@@ -155,8 +160,8 @@ impl<'a> Person<'a> {
         Ok(())
     }
 
-    /// The question with the challenge that this request has opened. Fails if the journal's text is not the one that is
-    /// rendered here.
+    /// The question with the challenge that this request has opened. Fails if the journal's text differs from the
+    /// summary that this client renders.
     async fn opened_question(
         &self,
         digest: IntentDigest,
@@ -196,7 +201,8 @@ impl<'a> Person<'a> {
         let support = question.support(answer, key, assertion);
         match self.submit(support, until).await? {
             Ok(recorded) => Ok(recorded),
-            // The reply to the first attempt was lost, and this decline has ended the intent.
+            // The leader has refused a retry, because this same decline has already ended the intent. Only the reply to
+            // the first attempt was lost, so report success.
             Err(_) if self.has_ended(question.digest, answer).await => {
                 Ok(Recorded { persons: 0, required: self.required(), ended: true })
             }
@@ -217,7 +223,7 @@ impl<'a> Person<'a> {
         Ok(Ok(Recorded { persons: reply.persons, required: reply.required, ended: reply.ended }))
     }
 
-    /// Whether this decline has ended the intent.
+    /// Whether `answer` is a decline, and the journal shows that exactly this decline has ended the intent.
     async fn has_ended(&self, intent: IntentDigest, answer: &Answer) -> bool {
         let Answer::Decline(given) = answer else {
             return false;
@@ -236,6 +242,7 @@ impl<'a> Person<'a> {
         Event::from_canonical(&bytes).ok()
     }
 
+    /// How many persons must approve, according to the constitution.
     fn required(&self) -> u32 {
         let required = self.in_force.constitution.human_approvals_required.max(1);
         u32::try_from(required).unwrap_or(u32::MAX)
@@ -289,7 +296,7 @@ pub fn record(challenge_id: ChallengeId, key: &HumanKeyV1, assertion: SoftAssert
     }
 }
 
-/// Whether the challenge is for this intent and this person, and contains the text rendered here.
+/// Whether the challenge is for this intent and this person, and contains the summary that this client renders.
 fn is_about(
     digest: &IntentDigest,
     intent: &SovereignActionIntentV1,

@@ -1,4 +1,4 @@
-//! Why an authenticator's answer does not count, and what its owner can do.
+//! Explains to a person why the leader has refused their signed approval or decline, and what they can do.
 
 use redlatch_journal::webauthn::AssertionRefused;
 use redlatch_proto::v1;
@@ -8,7 +8,7 @@ use redlatch_types::{HumanKeyId, Refusal};
 use crate::failure::Failure;
 use crate::intent::watch::failure_of_code;
 
-/// The hint for a yes that a stop has refused.
+/// The hint for an approval that is refused because of a stop.
 pub(crate) const STOPPED_PERSON: &str =
     "if a RED names you, you cannot approve: see redlatch red show, and ask another person";
 
@@ -18,6 +18,7 @@ pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failu
     if let Ok(Refusal::Frozen | Refusal::RedLatched) = response.refusal.parse() {
         return failure.hint(STOPPED_PERSON);
     }
+    // If the authenticator's signature is at fault, `reason` has the form `CODE: SENTENCE`. Otherwise it is empty.
     let Some((code, _)) = response.reason.split_once(": ") else {
         return failure;
     };

@@ -1,4 +1,7 @@
-//! A person marks an action as wrong.
+//! `redlatch autonomy wrong`: a person or operator marks a finished action as wrong.
+//!
+//! The *mark* counts as an error in the agent's track record. The user names the action by its intent, or by the commit
+//! that has landed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,15 +23,18 @@ use crate::lookup::{LookupError, ShortId, frozen_intent};
 
 /// The states of an intent that has had its effect.
 const EFFECTIVE: [&str; 5] = ["done", "being_undone", "undone", "not_undone", "in_force"];
-/// Fewest digits that name an intent, or a commit outside a clone. A mark is final, so a typo must match nothing.
+/// Fewest digits of a shortened id that are searched in the journal. A mark is final, so a typo must match nothing.
 const DIGITS_MIN: usize = 7;
 
 impl Client {
-    /// The intent with these first digits, or every landing of this commit. Git in `folder` resolves a name such as
-    /// HEAD. Also returns the leaves that the search has read.
+    /// Finds the intents that the user means by `name`. If `name` is an intent's digest or its first digits, that is
+    /// the one intent. If `name` is a commit, these are all landings of that commit. Git in `folder` resolves a name
+    /// such as HEAD.
+    ///
+    /// Also returns a ledger with the leaves that the search has read, which the caller can reuse.
     ///
     /// # Errors
-    /// [`Failure`] if the name means no intent and no landed commit, or several.
+    /// [`Failure`] if the name matches no intent and no landed commit, or if it is ambiguous.
     pub async fn landings_named(&self, name: &str, folder: &Path) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
         let mut ledger = Ledger::default();
         let client = self.for_call().await?;
@@ -37,10 +43,11 @@ impl Client {
         {
             return Ok((vec![intent], ledger));
         }
-        let typed = name.parse::<ShortId>().ok().filter(|it| it.digits().len() >= DIGITS_MIN);
+        let typed_digits = name.parse::<ShortId>().ok().filter(|it| it.digits().len() >= DIGITS_MIN);
         let resolved = Git::in_folder(folder).named_commit(name).ok().and_then(|(id, _)| id.to_string().parse().ok());
-        let commit: Option<ShortId> = resolved.or_else(|| typed.clone());
-        // The key is the id of a commit or an intent, with a few words about it.
+        let commit: Option<ShortId> = resolved.or_else(|| typed_digits.clone());
+        // The intents for each possible meaning of the name. A key is the id of a commit or an intent, and a
+        // description for the error about an ambiguous name.
         let mut found: BTreeMap<(String, String), BTreeSet<IntentDigest>> = BTreeMap::new();
         if let Some(commit) = &commit {
             let observe = |ledger: &Ledger, event: &Event| {
@@ -48,7 +55,7 @@ impl Client {
                     found.entry((id, "a landed commit".to_owned())).or_default().insert(intent);
                 }
                 if let Some((intent, about)) = frozen_intent(event)
-                    && typed.as_ref().is_some_and(|it| it.matches(&intent))
+                    && typed_digits.as_ref().is_some_and(|it| it.matches(&intent))
                 {
                     found.entry((intent.to_string(), about)).or_default().insert(intent);
                 }
@@ -67,7 +74,8 @@ impl Client {
     /// second effect.
     ///
     /// # Errors
-    /// [`Failure`] without an evidence rule, if the action had no effect, or if the client is no person or operator.
+    /// [`Failure`] if there is no evidence rule, if the action had no effect, or if the client is no person or
+    /// operator.
     pub async fn mark_wrong(&self, digest: IntentDigest, reason: &str) -> Result<Marked, Failure> {
         let reason = Text::new(reason.trim())
             .map_err(|fault| Failure::usage(format!("the reason cannot be recorded: {fault}")))?;
@@ -117,7 +125,7 @@ impl Client {
     }
 }
 
-/// Commit and intent of the landing that this event completes.
+/// The commit id and the intent of the landing that this event completes. `None` for any other event.
 fn landed(ledger: &Ledger, event: &Event) -> Option<(String, IntentDigest)> {
     let (Event::EffectReported(id, OutcomeKind::Done, ..) | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
     else {

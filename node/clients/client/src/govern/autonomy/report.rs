@@ -1,4 +1,8 @@
-//! Turns the cases of a ledger into the answer: who acts alone, what is missing, and the next command.
+//! Builds the answer of `redlatch autonomy` from a ledger: who acts alone, what is missing, and the next command.
+//!
+//! A *row*, or standing, has the numbers of one subject for one action on one set of resources. So one grant can have
+//! several rows. A row is *proven* if it meets the evidence rule, and a proven reviewer is called *calibrated*.
+//! A *setback* is an event that lowers an agent by one tier.
 
 use redlatch_journal::authority::{Grant, IntentStage};
 use redlatch_journal::evidence::{self, Ledger, percent};
@@ -39,26 +43,27 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     let state = &ledger.state.authority;
     let rules = InForce::read(&view::in_force(state)?).ok()?;
     let mut rows = ledger.cases.standings(state);
-    // Nothing lands in the realm of an effector.
+    // Drop the rows without a grant in the realm of an effector, because nothing can land there.
     rows.retain(|it| it.grant.is_some() || rules.effector_address(&it.resources.repository).is_none());
+    // A hint if a change of the mode is decided, and only waits for its delay to pass.
     let delayed_mode = state.unfinished_intents().find_map(|(_, live)| {
-        let ActionPayload::ModeActivate(it) = &live.intent.payload else {
+        let ActionPayload::ModeActivate(activation) = &live.intent.payload else {
             return None;
         };
         let by_persons = true;
         let waits = matches!(live.stage, IntentStage::InTransaction(_))
             && live.intent.autonomy_epoch == rules.epoch.autonomy_epoch
-            && state.clock.state_time < it.activates_at
+            && state.clock.state_time < activation.activates_at
             && state.evidence_for(&live.intent.payload, by_persons).is_ok();
         waits.then(|| {
             format!(
                 "{} begins at {}, unless another change, a stop or an error comes first",
-                it.mode,
-                rfc3339(it.activates_at)
+                activation.mode,
+                rfc3339(activation.activates_at)
             )
         })
     });
-    let stop = (!rules.grounds.is_empty()).then(|| {
+    let stop_hint = (!rules.grounds.is_empty()).then(|| {
         "nothing rises during a stop. redlatch red show has the cause, and this ends it: redlatch propose reset --cause TEXT".to_owned()
     });
     let context = Context {
@@ -67,10 +72,11 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
         rule: state.evidence_rule()?,
         rows: &rows,
         now: state.clock.state_time,
-        may_propose: stop.is_none() && delayed_mode.is_none(),
+        may_propose: stop_hint.is_none() && delayed_mode.is_none(),
         needs_drill: state.needs_drill(),
     };
-    let mut hints = Vec::from_iter([stop, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
+    let mut hints =
+        Vec::from_iter([stop_hint, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
     hints.extend(demotion_hints(ledger));
     if context.needs_drill && rules.grounds.is_empty() && rules.epoch.active_mode == Mode::HumanGated {
         hints.push(evidence::Missing::Rollback.to_string());
@@ -87,7 +93,7 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     })
 }
 
-/// Names each agent that must fall by a tier, or that a setback has demoted, with the cause.
+/// A hint for each agent whose demotion is due, and for each agent that a setback has already demoted, with the cause.
 fn demotion_hints(ledger: &Ledger) -> Vec<String> {
     let state = &ledger.state.authority;
     let setbacks = ledger.cases.due_setbacks(state);
@@ -95,19 +101,21 @@ fn demotion_hints(ledger: &Ledger) -> Vec<String> {
         let cause = setbacks.get(&agent).map_or_else(|| "has too many errors".to_owned(), |it| format!("loses a tier, because {it}"));
         format!("{agent} {cause}. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
     });
-    let served = ledger.cases.served_setbacks().into_iter();
-    due.chain(served.map(|(agent, it)| format!("{agent} has lost a tier, because {it}"))).collect()
+    let demoted = ledger.cases.served_setbacks().into_iter();
+    due.chain(demoted.map(|(agent, it)| format!("{agent} has lost a tier, because {it}"))).collect()
 }
 
+/// What is needed to describe one row.
 struct Context<'a> {
     ledger: &'a Ledger,
     rules: &'a InForce,
     rule: &'a EvidenceRuleV1,
     rows: &'a [evidence::Standing],
     now: u64,
-    /// False during a stop, and while a change would void a delayed mode.
+    /// Whether to suggest a next command. False during a stop. Also false while a change of the mode waits for its
+    /// delay, because any other change would cancel it.
     may_propose: bool,
-    /// Whether a higher mode lacks a proven rollback.
+    /// Whether the evidence rule refuses a higher mode until a drill has proven a rollback.
     needs_drill: bool,
 }
 
@@ -120,13 +128,13 @@ impl Context<'_> {
             missing.push("a grant without delegates".to_owned());
         }
         let proven = missing.is_empty();
-        let (acts_alone, summary) = match (row.role, self.allowance(row)) {
+        let (acts_alone, summary) = match (row.role, self.may_act_alone(row)) {
             (CaseRole::Reviewer, _) if proven => (false, "is calibrated".to_owned()),
             (CaseRole::Reviewer, _) if self.rule.hides_verdicts => (false, "is not calibrated".to_owned()),
             (CaseRole::Reviewer, _) => (false, "gets no cases, because verdicts are not hidden".to_owned()),
             (_, Err(why)) => (false, format!("does not act alone: {why}")),
-            (_, Ok(canary)) if proven => (true, format!("acts alone{canary}")),
-            (_, Ok(canary)) => (true, format!("acts alone{canary}, but is not proven")),
+            (_, Ok(canary_note)) if proven => (true, format!("acts alone{canary_note}")),
+            (_, Ok(canary_note)) => (true, format!("acts alone{canary_note}, but is not proven")),
         };
         let (next_tier, lacks) =
             grant.and_then(|it| self.ledger.cases.next_tier(&self.ledger.state.authority, it)).unzip();
@@ -157,10 +165,11 @@ impl Context<'_> {
         }
     }
 
-    /// What limits an agent that acts alone, or else why it does not.
-    fn allowance(&self, row: &evidence::Standing) -> Result<String, String> {
+    /// Whether the row's agent may act alone. `Ok` has a note about the grant's canary, which is empty if no canary is
+    /// running. `Err` has the reason why the agent may not act alone.
+    fn may_act_alone(&self, row: &evidence::Standing) -> Result<String, String> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
-        let (tier, mode) = alone_from(row.action).ok_or("persons always decide this action")?;
+        let (needed_tier, needed_mode) = alone_from(row.action).ok_or("persons always decide this action")?;
         let grant = &stored.grant;
         let active = self.rules.epoch.active_mode;
         let reach = Reach {
@@ -175,10 +184,10 @@ impl Context<'_> {
             Err("a stop covers it".to_owned())
         } else if self.rules.missing_allowance().is_some() {
             Err("the root has not allowed that on one server".to_owned())
-        } else if grant.mode < mode {
-            Err(format!("it needs a grant for {mode}"))
-        } else if grant.max_tier < tier {
-            Err(format!("it needs tier {tier}"))
+        } else if grant.mode < needed_mode {
+            Err(format!("it needs a grant for {needed_mode}"))
+        } else if grant.max_tier < needed_tier {
+            Err(format!("it needs tier {needed_tier}"))
         } else if grant.mode != active {
             Err(format!("its grant is for {}", grant.mode))
         } else if let Some(pause) = self.rules.canary_pause(grant, self.now) {
@@ -190,6 +199,8 @@ impl Context<'_> {
         }
     }
 
+    /// The command that brings the row's subject closer to acting alone or, for a reviewer, to being calibrated. `None`
+    /// if no command helps now.
     fn next(&self, row: &evidence::Standing) -> Option<String> {
         if row.role == CaseRole::Reviewer {
             return (!self.rule.hides_verdicts && !row.missing.is_empty())
@@ -198,6 +209,7 @@ impl Context<'_> {
         let (tier, mode) = alone_from(row.action)?;
         let mode = mode.max(self.rules.epoch.active_mode);
         let is_usable = |it: &Grant| it.grant.mode >= mode;
+        // A grant for a high enough mode can be advanced. Otherwise the agent needs a new grant, with these options.
         let (risks, resources) = match &row.grant {
             Some(it) if is_usable(it) => return self.next_of_grant(it, tier),
             Some(it) => (
@@ -206,14 +218,14 @@ impl Context<'_> {
             ),
             None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
         };
-        let has_another = self.rows.iter().any(|other| {
+        let has_other_usable_grant = self.rows.iter().any(|other| {
             (&other.subject, other.action, &other.resources) == (&row.subject, row.action, &row.resources)
                 && other.grant.as_ref().is_some_and(is_usable)
         });
-        // The reader pastes the command into a shell.
+        // The reader pastes the command into a shell, so use a placeholder if the resources have special characters.
         let is_plain = resources.chars().all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));
         let resources = if is_plain { &resources } else { "RESOURCES" };
-        (!has_another).then(|| {
+        (!has_other_usable_grant).then(|| {
             format!(
                 "{PROMOTE} --subject {} --action {}{risks} --resource {resources} --mode {mode}",
                 row.subject, row.action
@@ -221,11 +233,17 @@ impl Context<'_> {
         })
     }
 
-    /// The next step towards `tier`, if the numbers of all parts of the grant allow it.
+    /// The next command for an existing grant. `tier` is the tier at which the agent acts alone. `None` if no step is
+    /// possible now.
+    ///
+    /// The steps are, in this order: restore a tier that a reset has lowered, promote the grant towards `tier`, renew
+    /// an ended grant, and raise the organism's mode to the grant's mode. Most steps need all rows of the grant to be
+    /// proven.
     fn next_of_grant(&self, stored: &Grant, tier: Tier) -> Option<String> {
         let grant = &stored.grant;
-        let mut parts = self.rows.iter().filter(|it| it.grant.as_ref() == Some(stored));
-        let is_proven = parts.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
+        let mut grant_rows = self.rows.iter().filter(|it| it.grant.as_ref() == Some(stored));
+        let is_proven = grant_rows.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
+        // The subject's name identifies the grant, unless the subject has several grants.
         let name = match self.rules.grants.iter().filter(|(it, _)| it.subject_id == grant.subject_id).count() {
             1 => grant.subject_id.to_string(),
             _ => grant.id().to_string(),
@@ -234,6 +252,7 @@ impl Context<'_> {
         let has_ended = self.now >= grant.expires_at
             || stored.committed >= grant.budget
             || stored.canary_optional.is_some_and(|it| it.has_failed());
+        // A tier below A3 can be restored without proven numbers.
         if restorable.is_some_and(|it| is_proven || it < Tier::A3) {
             Some(format!("redlatch propose grant restore {name}"))
         } else if restorable.is_some() && grant.max_tier < Tier::A2 {
@@ -249,10 +268,11 @@ impl Context<'_> {
             let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
             let may_rise =
                 grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
-            // The root's act voids a drill, so it comes first.
+            // Before the mode can rise, the root may have to allow it, and a drill may be needed. Suggest the root's
+            // act first, because that act would void an earlier drill.
             let drill = self.needs_drill.then_some("redlatch red drill");
-            let act = self.rules.missing_allowance().or(drill).map(str::to_owned);
-            may_rise.then(|| act.unwrap_or_else(|| format!("redlatch propose mode {}", grant.mode)))
+            let prerequisite = self.rules.missing_allowance().or(drill).map(str::to_owned);
+            may_rise.then(|| prerequisite.unwrap_or_else(|| format!("redlatch propose mode {}", grant.mode)))
         }
     }
 }

@@ -1,11 +1,12 @@
-//! Stores a proven count in the client's state folder, so that the next process reads only new leaves.
+//! Stores a proven count in the client's state folder, so that the next process reads only new leaves. A *count* is the
+//! ledger that results from replaying the journal up to some leaf. The file has three parts:
 //!
 //! ```text
 //!   SHA-256 of the rest │ a line with build, organism and history │ the ledger, with the Merkle frontier of its head
 //! ```
 //!
-//! A signed head proves which leaves were counted, but not the result. So only the same executable uses the file, and
-//! only in a folder that no other account can write.
+//! A signed head proves which leaves were counted, but not that the stored numbers are right. So the file is used only
+//! by the executable that wrote it, and only in a folder that no other account can write.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ const STORE_EVERY_LEAVES: u64 = 256;
 /// The file of a count.
 pub(super) struct StoredCount {
     path: PathBuf,
+    /// The line with build, organism and history. A file with another line is ignored.
     label: String,
 }
 
@@ -32,14 +34,15 @@ pub(super) fn is_due(first: u64, size: u64) -> bool {
 }
 
 impl StoredCount {
-    /// `journal` names organism and history. Returns `None` if the folder is not set, if another account can write it,
-    /// or if the build is unknown.
+    /// Locates the file in `folder`, without reading it. `journal` names organism and history. Returns `None` if the
+    /// folder is not set, if another account can write it, or if the build is unknown.
     pub(super) fn open(folder: &Path, journal: &str) -> Option<StoredCount> {
         StoredCount::of_build(folder, journal, build_id().parse().ok()?)
     }
 
     fn of_build(folder: &Path, journal: &str, build: Digest) -> Option<StoredCount> {
-        // A folder that root creates for another account would lock that account out.
+        // Create the folder only inside a folder of this account. If the superuser created it for another account, that
+        // account would be locked out.
         if !folder.exists() && is_own(folder.parent()?) {
             file::create_private_folder(folder).ok()?;
         }

@@ -1,4 +1,4 @@
-//! Raises the feature level, so that new kinds of proposals are allowed.
+//! `redlatch raise-level`: raises the feature level after an upgrade, so that new kinds of proposals are allowed.
 //!
 //! Each node signs the level that its build supports. The journal raises the level only with the signatures of all
 //! nodes.
@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::failure::{Failure, refused, unexpected_answer};
 
 impl Client {
-    /// Raises the feature level to the one that the builds of all nodes support.
+    /// Raises the feature level to the highest level that the builds of all nodes support.
     ///
     /// # Errors
     /// [`Failure`] if a node does not answer, or if the nodes run different builds.
@@ -39,17 +39,20 @@ impl Client {
             let text = format!("the nodes run builds with different feature levels: {levels:?}");
             return Err(Failure::new(ExitCode::Refused, text).hint("first install the same build on every node"));
         }
+        // The journal checks only the nodes. So check here that verifiers, sentinel and actuator support the level too.
         if lowest >= ADMISSION_LEVEL && in_force.feature_level < lowest {
             let parties = upgrade::builds(client).await;
             let others = upgrade::behind(&parties, lowest).filter(|it| !it.party.starts_with("node/"));
-            let old: Vec<&str> = others.map(|it| it.party.as_str()).collect();
-            if !old.is_empty() {
-                let text = format!("these parties could not follow the journal at level {lowest}: {}", old.join(", "));
+            let outdated: Vec<&str> = others.map(|it| it.party.as_str()).collect();
+            if !outdated.is_empty() {
+                let text =
+                    format!("these parties could not follow the journal at level {lowest}: {}", outdated.join(", "));
                 return Err(Failure::new(ExitCode::Refused, text).hint("redlatch upgrade check shows the next step"));
             }
         }
         let command = RawCommand::RaiseFeatureLevel(supports);
         let submitted = client.submit(&command).await?;
+        // If the journal refuses because too few persons could approve at the new level, name the affected realms.
         let explained = |refusal: Refusal| {
             let obstacles = scopes::obstacles(&in_force);
             if obstacles.is_empty() || !matches!(refusal, Refusal::NoApprover | Refusal::KernelFloor) {

@@ -1,4 +1,8 @@
-//! What persons can no longer approve once their scopes bind approvals, and the commands that keep it. Pure.
+//! Prepares the persons' scopes for the feature level `TEAM_LEVEL`. `upgrade check` and `raise-level` use this module,
+//! which does no I/O.
+//!
+//! From that level on, a person can approve only in the realms that are among the person's scopes. This module finds
+//! the realms in which too few persons could then approve, and suggests the commands that add the missing scopes.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +12,14 @@ use redlatch_types::records::{ActionClass, ClientIdentityV1, HumanKeyV1, ORGANIS
 
 use crate::in_force::InForce;
 
-/// Why the journal would refuse the level at which scopes bind approvals.
+/// The reasons why the journal would refuse to raise the level to `TEAM_LEVEL`: one text for each realm in which too
+/// few persons could approve. Empty if that level is already in force.
 pub(super) fn obstacles(rules: &InForce) -> Vec<String> {
     if rules.feature_level >= TEAM_LEVEL {
         return Vec::new();
     }
     let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
+    // The new level also restricts which passkeys may decide changes to the organism.
     let are_enough = |level| {
         let able = key_holders(rules).filter(|it| has_governing_key(rules, it, level));
         able.count() as u64 >= rules.constitution.human_approvals_required.max(1)
@@ -24,8 +30,10 @@ pub(super) fn obstacles(rules: &InForce) -> Vec<String> {
     realms.iter().map(|it| format!("at level {TEAM_LEVEL}, too few persons could approve in {it}")).collect()
 }
 
-/// A command for each person who loses a realm at that level. From then on, a narrow scope is a choice, so only the
-/// realms without approvers count.
+/// Suggests a command for each person who lacks a scope.
+///
+/// Below `TEAM_LEVEL`, this covers every realm in which the person would lose the right to approve. Once that level is
+/// in force, a narrow scope may be intended, so only the realms with too few approvers are suggested.
 pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
     let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
     if rules.feature_level < TEAM_LEVEL {
@@ -36,11 +44,11 @@ pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
         let name = &person.subject_id;
         let missing = Vec::from_iter(realms.iter().map(Name::as_str).filter(|it| !person.has_scope(it)));
         if !missing.is_empty() {
-            let all = Vec::from_iter(person.scopes.iter().map(Name::as_str).chain(missing.iter().copied()));
+            let new_scopes = Vec::from_iter(person.scopes.iter().map(Name::as_str).chain(missing.iter().copied()));
             let command = if rules.feature_level < ADMISSION_LEVEL {
-                format!("rotate {name} --key NEW-KEY --scope {}", all.join(" --scope "))
+                format!("rotate {name} --key NEW-KEY --scope {}", new_scopes.join(" --scope "))
             } else {
-                format!("scopes {name} {}", all.join(" "))
+                format!("scopes {name} {}", new_scopes.join(" "))
             };
             let missing = missing.join(", ");
             texts.push(format!(
@@ -59,6 +67,7 @@ fn key_holders(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
     enrolled.filter(move |it| *it.person() == it.subject_id && holders.contains(&it.subject_id))
 }
 
+/// Whether the person has a key that may approve a reset at this feature level.
 fn has_governing_key(rules: &InForce, person: &ClientIdentityV1, level: u64) -> bool {
     let may_reset =
         |key: &HumanKeyV1| rules.constitution.lets_decide(key, ActionClass::ResetFrozen, &rules.kernel, level);

@@ -1,4 +1,8 @@
-//! How far an upgrade is: the build of each party, what is in the way, and the next step.
+//! `redlatch upgrade check`: reports the progress of an upgrade of redlatch itself.
+//!
+//! The command asks each node and verifier, the sentinel and the actuator for its *build*, the hash of its executable.
+//! It then lists the *obstacles* that prevent raising the feature level, and names the next step. The target is
+//! `SERVED_LEVEL`, the highest feature level that this tool supports.
 
 use std::time::Duration;
 
@@ -21,7 +25,8 @@ use crate::in_force::InForce;
 /// Timeout for one party.
 const PARTY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Build id, highest feature level, and how the party differs from its pins. The error is why it does not answer.
+/// A party's answer: its build id, its highest feature level, and a note on how it differs from its pins. The note is
+/// empty if nothing differs. The error says why the party does not answer.
 type Answer = Result<(String, u64, String), String>;
 
 impl Client {
@@ -37,13 +42,14 @@ impl Client {
         Ok(with_scopes(upgrade, &in_force))
     }
 
-    /// Like [`Client::check_upgrade`], but each party and package that differs from the release is in the way too.
+    /// Like [`Client::check_upgrade`], but each party and package that differs from the release is an obstacle too.
     pub async fn check_upgrade_to(&self, release: ReleasedBuilds) -> Result<Upgrade, Failure> {
         Ok(compare(self.check_upgrade().await?, release))
     }
 }
 
-/// Adds what persons could no longer approve. That is in the way only of the last step, `raise-level`.
+/// Adds the obstacles and suggestions about the persons' scopes. These obstacles block only the last step,
+/// `raise-level`, so they determine the next step only if there is no other obstacle.
 fn with_scopes(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
     let obstacles = scopes::obstacles(rules);
     if upgrade.obstacles.is_empty() && !obstacles.is_empty() {
@@ -54,12 +60,13 @@ fn with_scopes(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
     upgrade
 }
 
-/// How to switch on the report of a check that has none.
+/// Suggests how to let a check read a test report. `None` if the check already reads a report, or if it takes its
+/// result from the forge's CI.
 fn report_suggestion(check: &CheckV1) -> Option<String> {
     let CheckV1 { name, repository, terms, .. } = check;
     let command = format!("redlatch propose check {name} --repository {repository} --report");
-    let can_have_one = check.options().protection != TestProtection::Report && terms.ci_optional.is_none();
-    can_have_one.then(|| format!("check {name} reads no test report; if it runs tests, switch that on: {command}"))
+    let can_add_report = check.options().protection != TestProtection::Report && terms.ci_optional.is_none();
+    can_add_report.then(|| format!("check {name} reads no test report; if it runs tests, switch that on: {command}"))
 }
 
 /// What each party runs, in the order in which they are upgraded.
@@ -103,12 +110,13 @@ async fn ask_verifier(client: &Client, name: &str) -> Answer {
     let answer = world::timeout(PARTY_TIMEOUT, verifier.last(v1::LastRequest {})).await;
     match answer.map_err(|late| late.to_string())? {
         Ok(answer) => Ok((answer.get_ref().build_id.clone(), answer.get_ref().supported_level, String::new())),
-        // The first release does not know this call.
+        // A verifier of the first release does not know this call. Report an empty build id and level 0.
         Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Default::default()),
         Err(status) => Err(status_text(&status)),
     }
 }
 
+/// Asks the sentinel or the actuator, and compares what it runs with its pins in the roster.
 async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Failure>) -> Answer {
     let info = meet(&link.map_err(|it| it.text)?, None, PARTY_TIMEOUT).await?;
     let difference = info.runs_as.check(pins, client.genesis.kind).err();
@@ -116,16 +124,17 @@ async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Fail
     Ok((info.runs_as.build.to_string(), info.supported_level, note.unwrap_or_default()))
 }
 
-/// The parties that answer, and cannot follow the journal at this level.
+/// The parties that answer, but whose builds do not support this feature level.
 pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item = &PartyBuild> {
     parties.iter().filter(move |party| party.supported_level.is_some_and(|supported| supported.0 < level))
 }
 
+/// Derives the obstacles and the next step from the parties' answers. `listed` has the roster's approved builds.
 fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
     let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
-    let old: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
-    let next = match (troubled.first(), old.first()) {
-        // A restart beside an outage could cost the majority.
+    let outdated: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
+    let next = match (troubled.first(), outdated.first()) {
+        // Repair a troubled party first. Restarting another party during that outage could cost the majority.
         (Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
         (None, Some(first)) => installation_step(first),
         (None, None) if feature_level < SERVED_LEVEL => String::from(
@@ -135,8 +144,8 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
     };
     let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
-    let old = old.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
-    let lacking = format!(
+    let outdated = outdated.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
+    let replacement_advice = format!(
         "reach feature level {REPLACEMENT_LEVEL}, and save a backup: below it the root cannot replace lost verifiers, so \
          the loss of two ends the organism"
     );
@@ -146,10 +155,10 @@ fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upg
         node_builds: listed.nodes.iter().map(ToString::to_string).collect(),
         verifier_builds: listed.verifiers.iter().map(ToString::to_string).collect(),
         service_builds: listed.services.iter().map(ToString::to_string).collect(),
-        obstacles: troubles.chain(old).collect(),
+        obstacles: troubles.chain(outdated).collect(),
         next,
         parties,
-        suggestions: Vec::from_iter((feature_level < REPLACEMENT_LEVEL).then_some(lacking)),
+        suggestions: Vec::from_iter((feature_level < REPLACEMENT_LEVEL).then_some(replacement_advice)),
         release: None,
     }
 }
@@ -169,7 +178,9 @@ fn installation_step(party: &PartyBuild) -> String {
     }
 }
 
+/// Adds an obstacle for each package, list of builds and party that does not match the release.
 fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
+    // Each item is an obstacle, and the step that removes it.
     let mut found = Vec::new();
     for name in release.differing_packages.iter().flatten() {
         let step = "install nothing; take the packages from the release's folder `files`";
