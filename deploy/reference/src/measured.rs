@@ -1,4 +1,7 @@
-//! The tables of speed, from the last record of `deploy/bench.sh --record`.
+//! Generates the speed tables that `make docs` inserts into the README and the performance page.
+//!
+//! Their source is the *record*: the JSON file that the last run of `deploy/bench.sh --record` wrote. It has one row
+//! for each *measure*, such as the time of a landing.
 
 use serde_json::{Value, json};
 
@@ -7,7 +10,7 @@ use crate::markdown::table;
 
 pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
 const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
-/// The measures that the README shows, each with its name there.
+/// The measures that the README shows: the name of each in the record, and its name in the README.
 const HEADLINES: [(&str, &str); 4] = [
     ("landing with a ready receipt, p50", "a landing whose tests have already run"),
     ("8 landings, queue: time", "eight agents that land at once, with tests of ten seconds"),
@@ -20,7 +23,7 @@ pub(crate) fn all(record: &str) -> Result<String> {
     Ok(table(HEAD, &rows(record)?))
 }
 
-/// The table of the README. Ratios and targets belong to the benchmark.
+/// The table of the README. It leaves out the ratios and targets, which matter only to the benchmark.
 pub(crate) fn headlines(record: &str) -> Result<String> {
     let rows = rows(record)?;
     let mut shown = Vec::new();
@@ -32,7 +35,7 @@ pub(crate) fn headlines(record: &str) -> Result<String> {
     Ok(table(["you wait for", "redlatch", "compared with"], &shown))
 }
 
-/// The sentence that names the day, the commit and the machine.
+/// The sentence that says on which day, at which commit and on which machine the benchmark ran.
 pub(crate) fn circumstances(record: &str) -> Result<String> {
     let record: Value = serde_json::from_str(record)?;
     let text = |path: &str| record.pointer(path).and_then(Value::as_str).ok_or(format!("the record lacks {path}"));
@@ -51,6 +54,7 @@ pub(crate) fn circumstances(record: &str) -> Result<String> {
     ))
 }
 
+/// The cells of each measure, in the order of `HEAD`. Fails if any recorded run had errors.
 fn rows(record: &str) -> Result<Vec<[String; 6]>> {
     let result = &serde_json::from_str::<Value>(record)?["result"];
     let list = |name: &str| result[name].as_array().ok_or(format!("the record lacks {name}"));
@@ -60,6 +64,7 @@ fn rows(record: &str) -> Result<Vec<[String; 6]>> {
     list("rows")?.iter().map(|row| cells(row).ok_or_else(|| format!("invalid row: {row}").into())).collect()
 }
 
+/// Formats one row of the record. Returns `None` if the row lacks a required member.
 fn cells(row: &Value) -> Option<[String; 6]> {
     let text = |name: &str| row[name].as_str();
     let value = |name: &str| Some(number(row[name].as_f64()?) + text("unit")?);
@@ -68,6 +73,7 @@ fn cells(row: &Value) -> Option<[String; 6]> {
         Some(reference) => format!("{reference} ({})", text("reference_name")?),
         None => String::new(),
     };
+    // A measure that ran three times lists the ratios of its runs in ascending order. A single run has no range.
     let range = match row["ratios"].as_array().map(Vec::as_slice) {
         Some([lowest, _, highest]) => format!(" ({:.2} to {:.2})", lowest.as_f64()?, highest.as_f64()?),
         _ => String::new(),

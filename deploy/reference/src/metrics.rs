@@ -1,4 +1,7 @@
-//! The page of metrics. The doc comment of a metric's constant describes it, and may end with `Labels: …`.
+//! Generates the reference page of metrics.
+//!
+//! The product declares each metric as a top-level constant of one of the types in `KINDS`. The doc comment of that
+//! constant becomes the metric's description, and may end with `Labels: …`.
 
 use syn::{Expr, ExprLit, Item, Lit};
 
@@ -16,7 +19,8 @@ Every process answers `/metrics` on its diagnostics address, which is a loopback
 Every metric exists from the start of its process, with the value 0. Label values that only an event can name, such as
 the code of a refusal, appear with the first such event. No process decides anything by its metrics.";
 
-/// Heading, path and introduction of each section. A metric belongs to the longest path that its file begins with.
+/// The heading, path prefix and introduction of each section. A metric goes into the section with the longest prefix
+/// that matches the path of its source file.
 const SECTIONS: [(&str, &str, &str); 13] = [
     (
         "Every process",
@@ -73,7 +77,8 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
         for row in rows(file)? {
             let fitting = sections.iter_mut().filter(|((_, path, _), _)| file.path.starts_with(path));
             let section = fitting.max_by_key(|((_, path, _), _)| path.len());
-            section.ok_or_else(|| format!("no section has the metrics of {}", file.path))?.1.push(row);
+            let (_, section_rows) = section.ok_or_else(|| format!("no section has the metrics of {}", file.path))?;
+            section_rows.push(row);
         }
     }
     let mut page = opening("Metrics", "the doc comments of the metrics", INTRODUCTION);
@@ -85,6 +90,7 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
     Ok(page)
 }
 
+/// The name, labels and description of each metric that `file` declares.
 fn rows(file: &File) -> Result<Vec<[String; 3]>> {
     let mut rows = Vec::new();
     for item in &file.syntax()?.items {
@@ -98,9 +104,11 @@ fn rows(file: &File) -> Result<Vec<[String; 3]>> {
             rows.push([format!("`{}`", name.value()), labels.trim_end_matches('.').to_owned(), value.to_owned()]);
         }
     }
+    // A metric that is created outside a top-level constant would be missing from the page, so count all creations.
     let before_tests = file.text.lines().take_while(|line| *line != "mod tests {");
     let code = String::from_iter(before_tests.filter(|line| !line.trim_start().starts_with("//")));
-    if rows.len() != KINDS.iter().map(|kind| code.matches(&format!("{kind}::new(")).count()).sum::<usize>() {
+    let created_count = KINDS.iter().map(|kind| code.matches(&format!("{kind}::new(")).count()).sum::<usize>();
+    if rows.len() != created_count {
         return Err(format!("{}: name each metric in a constant at the top level", file.path).into());
     }
     Ok(rows)

@@ -1,4 +1,7 @@
-//! What the pages need to know about a type: its fields or variants, their comments and their attributes.
+//! A simplified view of the product's Rust types, built from the syntax trees of `syn`.
+//!
+//! It keeps what the reference pages need to know about a type: its fields or variants, their doc comments and their
+//! attributes.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,8 @@ use syn::{Attribute, Expr, ExprLit, GenericArgument, Ident, Item, Lit, LitInt, M
 
 use crate::Result;
 
-/// A type where it is used, without its modules and boxes. A tuple has the name `()`, and an array `[]`.
+/// A use of a type, for example in a field, without its module path and without any `Box` or `Arc` around it.
+/// The name of a tuple is `()`, and the name of an array is `[]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Type {
     pub(crate) name: String,
@@ -21,7 +25,8 @@ pub(crate) struct Definition {
     /// Empty for a field of a tuple.
     pub(crate) name: String,
     pub(crate) doc: String,
-    /// By keys such as `serde.rename`, `derive.Encode` and `n`. The value of a flag is empty.
+    /// The attributes, under keys such as `serde.rename`, `derive.Encode` and `n` (the number in CBOR). An attribute
+    /// that is only a flag has an empty value.
     pub(crate) attributes: BTreeMap<String, String>,
     /// The type of a field, or what an alias stands for.
     pub(crate) of: Type,
@@ -34,7 +39,8 @@ impl Type {
         Type { name: name.to_owned(), arguments: Vec::new() }
     }
 
-    /// A form that no page can show gets a name that no page knows.
+    /// Converts a type as it is written in the source. An unsupported form, such as a reference, gets a placeholder
+    /// name, so that generation fails only if a page needs this type.
     pub(crate) fn read(written: &syn::Type) -> Type {
         let segment = match written {
             syn::Type::Path(it) => it.path.segments.last(),
@@ -63,7 +69,8 @@ impl Type {
         (&self.name, &self.arguments)
     }
 
-    /// Replaces the parameter `T` by the argument of the type that has this field.
+    /// Resolves the type of a field of `owner`. If the type is the generic parameter `T`, returns the first type
+    /// argument of `owner`. Otherwise returns the type unchanged.
     pub(crate) fn inside<'a>(&'a self, owner: &'a Type) -> &'a Type {
         owner.arguments.first().filter(|_| self.name == "T").unwrap_or(self)
     }
@@ -71,8 +78,8 @@ impl Type {
 
 impl Definition {
     pub(crate) fn new(name: Option<&Ident>, attributes: &[Attribute]) -> syn::Result<Definition> {
-        let mut new =
-            Definition { name: name.map(|it| it.unraw().to_string()).unwrap_or_default(), ..Definition::default() };
+        let name = name.map(|it| it.unraw().to_string()).unwrap_or_default();
+        let mut new = Definition { name, ..Definition::default() };
         for attribute in attributes {
             match last_name(attribute.path()).as_str() {
                 "doc" => new.doc += &(text_of(&attribute.meta) + "\n"),
@@ -89,7 +96,7 @@ impl Definition {
         Ok(new)
     }
 
-    /// `None` if the item defines no type.
+    /// Reads a struct, an enum or a type alias. Returns `None` for any other item.
     pub(crate) fn of_item(item: &Item) -> syn::Result<Option<Definition>> {
         Ok(Some(match item {
             Item::Struct(it) => Definition::with_fields(&it.ident, &it.attrs, &it.fields)?,
@@ -102,8 +109,8 @@ impl Definition {
     fn with_fields(name: &Ident, attributes: &[Attribute], fields: &syn::Fields) -> syn::Result<Definition> {
         let mut new = Definition::new(Some(name), attributes)?;
         for field in fields {
-            new.fields
-                .push(Definition { of: Type::read(&field.ty), ..Definition::new(field.ident.as_ref(), &field.attrs)? });
+            let untyped_field = Definition::new(field.ident.as_ref(), &field.attrs)?;
+            new.fields.push(Definition { of: Type::read(&field.ty), ..untyped_field });
         }
         Ok(new)
     }
@@ -125,7 +132,8 @@ impl Definition {
         self.attributes.contains_key(key)
     }
 
-    /// Fails on an attribute of the group that the page does not know, because it may change the format.
+    /// Fails if this definition, or one of its fields or variants, has an attribute of `group` (such as `serde`) that
+    /// is not in `known`. Such an attribute may change the format, and the page would then be wrong.
     pub(crate) fn check_attributes(&self, group: &str, known: &[&str]) -> Result<()> {
         let mut keys = self.attributes.keys().filter_map(|it| it.strip_prefix(group)?.strip_prefix('.'));
         if let Some(key) = keys.find(|it| !known.contains(it)) {
@@ -134,9 +142,9 @@ impl Definition {
         self.fields.iter().chain(&self.variants).try_for_each(|it| it.check_attributes(group, known))
     }
 
-    /// How serde spells one of its fields or variants.
+    /// The name under which serde reads and writes `member`, which is a field or variant of this type.
     pub(crate) fn spelling(&self, member: &Definition) -> Result<String> {
-        let separated = |(index, letter): (usize, char)| {
+        let underscore_before_capital = |(index, letter): (usize, char)| {
             (index > 0 && letter.is_uppercase()).then_some('_').into_iter().chain([letter])
         };
         match (member.get("serde.rename"), self.get("serde.rename_all")) {
@@ -144,13 +152,14 @@ impl Definition {
             (_, None) => Ok(member.name.clone()),
             (_, Some("lowercase")) => Ok(member.name.to_lowercase()),
             (_, Some("snake_case")) => {
-                Ok(String::from_iter(member.name.char_indices().flat_map(separated)).to_lowercase())
+                Ok(String::from_iter(member.name.char_indices().flat_map(underscore_before_capital)).to_lowercase())
             }
             (_, Some(rule)) => Err(format!("{}: the generator does not understand {rule}", self.name).into()),
         }
     }
 
-    /// The words of an enum without fields, and the comments of those that have one.
+    /// Describes an enum whose variants have no fields. Returns two texts: the variants as serde spells them, joined by
+    /// "or", and the doc comments of the variants that have a comment, each after its variant's spelling.
     pub(crate) fn words(&self) -> Result<(String, String)> {
         let (mut words, mut comments) = (Vec::new(), String::new());
         for variant in &self.variants {
@@ -171,7 +180,7 @@ pub(crate) fn last_name(path: &syn::Path) -> String {
     path.segments.last().map(|it| it.ident.to_string()).unwrap_or_default()
 }
 
-/// The text of `key = "text"`, and otherwise nothing.
+/// The text of an attribute of the form `key = "text"`. For any other form, the result is empty.
 fn text_of(meta: &Meta) -> String {
     match meta.require_name_value().map(|it| &it.value) {
         Ok(Expr::Lit(ExprLit { lit: Lit::Str(text), .. })) => text.value(),

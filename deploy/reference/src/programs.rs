@@ -1,4 +1,4 @@
-//! Runs the built programs.
+//! Runs the product's built programs, for the reference pages that are generated from their output.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -9,7 +9,8 @@ use crate::Result;
 pub(crate) struct Programs(pub(crate) PathBuf);
 
 impl Programs {
-    /// What a command line prints. It gets neither the caller's variables nor a terminal, and wraps no line.
+    /// Runs a command line, and returns its standard output. The program gets neither the caller's environment nor a
+    /// terminal, and `COLUMNS` is so large that it wraps no line.
     pub(crate) fn output(&self, line: &str) -> Result<String> {
         let mut words = line.split(' ');
         let program = self.0.join(words.next().unwrap_or_default());

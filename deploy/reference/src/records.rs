@@ -1,4 +1,7 @@
-//! The pages of CBOR records: every type of redlatch-types that has an encoding, by topic.
+//! Generates the reference pages of records, which describe every type of redlatch-types that has a CBOR encoding.
+//!
+//! Each *topic* is one page, and covers several modules of that crate. An index page lists the topics, and a further
+//! page lists the constants of `limits.rs`.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +55,7 @@ const TOPICS: [(&str, &str, &str); 8] = [
     ("founding.md", "Founding, the roster and the root key", "class founding genesis replacement root roster"),
 ];
 
-/// The types with an encoder of their own.
+/// The types whose encoder is written by hand and not derived, each with a description of its encoding.
 const BY_HAND: [(&str, &str); 4] = [
     ("BoundedText", "a text string"),
     ("Bytes", "a byte string"),
@@ -60,14 +63,15 @@ const BY_HAND: [(&str, &str); 4] = [
     ("Name", "a text string"),
 ];
 
+/// Writes the section that describes one type.
 struct Writer {
     /// The page of each type.
     pages: BTreeMap<String, &'static str>,
-    /// The type's name in the signed bytes, for each record that can be signed.
+    /// For each record that can be signed, maps its Rust name to the type name that the signature covers.
     signed: BTreeMap<String, String>,
 }
 
-/// The index and the pages of the topics, by their paths.
+/// Returns the text of each page by its path: the index, the topics and the limits.
 pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
     let files = sources.0.iter().filter_map(|file| Some((file.path.strip_prefix(FOLDER)?, file)));
     let (mut modules, mut type_pages) = (Vec::new(), BTreeMap::new());
@@ -79,6 +83,7 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
             modules.push((topic, name, file, types));
         }
     }
+    // Each entry of the macro `record!` has the form `Type = "name"`.
     let signed = entries(sources.file(&format!("{FOLDER}records/mod.rs"))?.call_of("record")?, |input| {
         let (record, _, name): (syn::Type, Token![=], LitStr) = (input.parse()?, input.parse()?, input.parse()?);
         Ok((Type::read(&record).name, name.value()))
@@ -98,6 +103,7 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
                 sections += &writer.section(it).map_err(|error| format!("{name}: {}: {error}", it.name))?;
             }
         }
+        // The doc comments say `None`, but in the encoding such a field is simply absent.
         let sections = sections.replace(". `None`", ". Absent").replace("`None`", "absent");
         pages.insert(format!("{PAGES}/{page}"), topic_page(title, &sections));
         index.push([format!("[{title}]({target})"), links.join(", ")]);
@@ -108,7 +114,8 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
     Ok(pages)
 }
 
-/// The page of a source file. A submodule is on the page of its parent, and the folder `records` does not count.
+/// Returns the page that describes the source file `name`. A submodule is on the page of its parent module. A leading
+/// `records/` in the name is ignored.
 fn topic_of(name: &str) -> Result<&'static str> {
     let module = name.trim_start_matches("records/").split(['/', '.']).next().unwrap_or_default();
     match TOPICS.into_iter().find(|(_, _, modules)| modules.split(' ').any(|it| it == module)) {
@@ -117,14 +124,15 @@ fn topic_of(name: &str) -> Result<&'static str> {
     }
 }
 
-/// A page in [`PAGES`]. Links to the rest of the manual start one folder deeper than those of other generated pages.
+/// Builds a page for the folder [`PAGES`]. That folder is one level deeper than the other generated pages, so links to
+/// the rest of the manual get one more `../`.
 fn topic_page(title: &str, body: &str) -> String {
     let body = body.replace("](../", "](../../").replace("](refusals.md)", "](../refusals.md)");
     opening(title, &format!("`{FOLDER}`"), "[Records](../records.md) explains the encoding and lists all topics.")
         + &body
 }
 
-/// The constants to which the comments of the records refer.
+/// The table of the public constants in `limits.rs`, to which the comments of the records refer.
 fn limits(sources: &Sources) -> Result<String> {
     let file = sources.file(&format!("{FOLDER}limits.rs"))?;
     let mut rows = Vec::new();
@@ -139,6 +147,7 @@ fn limits(sources: &Sources) -> Result<String> {
     Ok(table(["name", "value", "meaning"], &rows))
 }
 
+/// The types in `file` that have a CBOR encoding, including the types that macros define.
 fn definitions(file: &File) -> Result<Vec<Definition>> {
     let is_encoded = |it: &Definition| {
         it.has("derive.Encode") || BY_HAND.iter().any(|(name, _)| *name == it.name || *name == it.of.name)
@@ -153,26 +162,31 @@ fn definitions(file: &File) -> Result<Vec<Definition>> {
     Ok(found)
 }
 
+/// The CBOR number of a field or variant, from its attribute `#[n(…)]`.
 fn number(member: &Definition) -> Result<String> {
     Ok(member.get("n").ok_or_else(|| format!("{} has no number", member.name))?.to_owned())
 }
 
 impl Writer {
-    fn section(&self, it: &Definition) -> Result<String> {
-        it.check_attributes("cbor", &["index_only", "map", "skip_if", "transparent"])?;
-        let (form, members) = match (BY_HAND.iter().find(|(name, _)| *name == it.name), it.get("bytes")) {
+    /// The section of one type: its description, the form of its encoding, and the table of its fields or variants.
+    fn section(&self, record: &Definition) -> Result<String> {
+        record.check_attributes("cbor", &["index_only", "map", "skip_if", "transparent"])?;
+        let by_hand = BY_HAND.iter().find(|(name, _)| *name == record.name);
+        let is_alias = !record.of.name.is_empty();
+        let (form, members) = match (by_hand, record.get("bytes")) {
             (Some((_, form)), _) => ((*form).to_owned(), String::new()),
             (_, Some(length)) => (format!("a byte string of {length} bytes"), String::new()),
-            _ if !it.of.name.is_empty() => (self.kind(&it.of)?, String::new()),
-            _ if it.has("cbor.index_only") => ("a number".to_owned(), self.variants(it)?),
-            _ if !it.variants.is_empty() => ("a choice".to_owned(), self.variants(it)?),
-            _ if it.has("cbor.transparent") => (self.kind(&it.fields[0].of)?, String::new()),
-            _ if it.has("cbor.map") => ("a map".to_owned(), self.fields(it)?),
-            _ => ("an array".to_owned(), self.fields(it)?),
+            _ if is_alias => (self.kind(&record.of)?, String::new()),
+            _ if record.has("cbor.index_only") => ("a number".to_owned(), self.variants(record)?),
+            _ if !record.variants.is_empty() => ("a choice".to_owned(), self.variants(record)?),
+            _ if record.has("cbor.transparent") => (self.kind(&record.fields[0].of)?, String::new()),
+            _ if record.has("cbor.map") => ("a map".to_owned(), self.fields(record)?),
+            _ => ("an array".to_owned(), self.fields(record)?),
         };
         let signed =
-            self.signed.get(&it.name).map(|name| format!(" Signed with the type `{name}`.")).unwrap_or_default();
-        Ok(format!("\n### {}\n\n{}\n\nEncoded as {form}.{signed}\n{members}", it.name, described(&it.name, &it.doc)?))
+            self.signed.get(&record.name).map(|name| format!(" Signed with the type `{name}`.")).unwrap_or_default();
+        let description = described(&record.name, &record.doc)?;
+        Ok(format!("\n### {}\n\n{}\n\nEncoded as {form}.{signed}\n{members}", record.name, description))
     }
 
     fn fields(&self, owner: &Definition) -> Result<String> {
@@ -182,7 +196,8 @@ impl Writer {
         Ok(table(["number", "field", "type", "meaning"], &owner.fields.iter().map(row).collect::<Result<Vec<_>>>()?))
     }
 
-    /// Each variant has a row, and so has each of its named fields.
+    /// The table of an enum's variants. Each variant has a row, which also lists its unnamed fields. Each named field
+    /// has its own row below that of its variant.
     fn variants(&self, owner: &Definition) -> Result<String> {
         let mut rows = Vec::new();
         for variant in &owner.variants {
@@ -223,6 +238,7 @@ impl Writer {
         Ok(self.kind(&field.of)? + note)
     }
 
+    /// Describes a type in words for the reader, such as "optional list of text".
     fn kind(&self, of: &Type) -> Result<String> {
         Ok(match of.parts() {
             (name @ ("u8" | "u16" | "u32" | "u64" | "i32" | "i64"), []) => name.to_owned(),

@@ -1,4 +1,7 @@
-//! The page of refusal codes.
+//! Generates the reference page of refusal codes.
+//!
+//! The journal, the executors and the passkey check each list their refusals in one macro call. Each call becomes a
+//! table.
 
 use syn::parse::ParseStream;
 use syn::{LitInt, LitStr, Macro, Variant};
@@ -52,9 +55,10 @@ fn rows<const N: usize>(call: &Macro) -> Result<Vec<[String; N]>> {
     Ok(rows)
 }
 
-/// Parses an entry into its code, its texts, and its number if it has one.
+/// Parses one entry of the macro call into table cells: the code, the texts, and last the number, if the entry has one.
 fn cells(input: ParseStream<'_>) -> syn::Result<Vec<String>> {
     let number: Option<LitInt> = input.parse()?;
+    // Skip the Rust variant, which the page does not show.
     input.parse::<Variant>()?;
     let mut cells = vec![format!("`{}`", input.parse::<LitStr>()?.value())];
     while let Some(text) = input.parse::<Option<LitStr>>()? {

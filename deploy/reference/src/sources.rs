@@ -26,6 +26,7 @@ pub(crate) struct File {
 
 impl File {
     pub(crate) fn new(path: String, text: String) -> File {
+        // Find the names without parsing: a top-level item is not indented, and its name follows its keyword.
         let names = text.lines().filter(|line| line.starts_with(char::is_lowercase)).filter_map(|line| {
             let mut words = line.split([' ', '(', '<', ':']);
             words.find(|it| ["struct", "enum", "const", "fn"].contains(it))?;
@@ -39,7 +40,7 @@ impl File {
         syntax.as_ref().map_err(|error| format!("{}: {error}", self.path).into())
     }
 
-    /// The call of a macro at the top level.
+    /// Finds the first top-level call of the macro `name`.
     pub(crate) fn call_of(&self, name: &str) -> Result<&Macro> {
         let call = self.syntax()?.items.iter().find_map(|item| match item {
             Item::Macro(it) if it.mac.path.is_ident(name) => Some(&it.mac),
@@ -73,8 +74,11 @@ impl Sources {
         self.0.iter().find(|it| it.path == path).ok_or_else(|| format!("there is no file {path}").into())
     }
 
-    /// Finds an item in the files that define `name`. Imports are not followed: the file that shares the most folders
-    /// with `near` wins, and a tie is an error.
+    /// Finds the item that `select` accepts, in the files that define `name`. Returns the path of its file, and the
+    /// result of `select`.
+    ///
+    /// `near` is the path of the file that uses the name. Imports are not followed. Instead, the file that shares the
+    /// most leading folders with `near` wins, and a tie is an error.
     pub(crate) fn find<'a, T>(
         &'a self,
         name: &str,
@@ -84,9 +88,9 @@ impl Sources {
         let closeness = |file: &File| file.path.split('/').zip(near.split('/')).take_while(|(a, b)| a == b).count();
         let mut files = Vec::from_iter(self.0.iter().filter(|it| it.names.contains(name)));
         files.sort_by_key(|it| closeness(it));
-        for equals in files.chunk_by(|a, b| closeness(a) == closeness(b)).rev() {
+        for equally_close in files.chunk_by(|a, b| closeness(a) == closeness(b)).rev() {
             let mut found = Vec::new();
-            for file in equals {
+            for file in equally_close {
                 found.extend(file.syntax()?.items.iter().find_map(&select).map(|it| (file.path.as_str(), it)));
             }
             match (found.pop(), found.pop()) {
@@ -109,7 +113,7 @@ impl Sources {
     }
 }
 
-/// Parses the entries of a macro call that ends each with a semicolon.
+/// Parses the body of a macro call as a list of entries, each of which ends with a semicolon.
 pub(crate) fn entries<T>(call: &Macro, entry: fn(ParseStream<'_>) -> syn::Result<T>) -> syn::Result<Vec<T>> {
     call.parse_body_with(|input: ParseStream<'_>| Ok(Vec::from_iter(input.parse_terminated(entry, syn::Token![;])?)))
 }

@@ -1,4 +1,4 @@
-//! The page of the tools for agents, from their OpenAPI document.
+//! Generates the reference page of the tools for agents, from the document that `redlatch serve --openapi` prints.
 
 use serde_json::Value;
 
@@ -25,20 +25,20 @@ fn section(operation: &Value) -> Result<String> {
     let (tool, input) = (text("operationId")?, &operation["requestBody"]["content"]["application/json"]["schema"]);
     let mut rows = Vec::new();
     for (name, schema) in input["properties"].as_object().ok_or_else(|| format!("{tool} has no schema"))? {
-        let mark = if words(&input["required"]).contains(&name.as_str()) { " (required)" } else { "" };
+        let required_note = if words(&input["required"]).contains(&name.as_str()) { " (required)" } else { "" };
         let kind = match (words(&schema["enum"]), words(&schema["type"])) {
             (values, _) if !values.is_empty() => format!("`{}`", values.join("`, `")),
             (_, kinds) if !kinds.is_empty() => kinds.join(", "),
             _ => return Err(format!("{tool}: the generator does not understand the type of {name}").into()),
         };
         let meaning = described(&format!("{name} of {tool}"), schema["description"].as_str().unwrap_or_default())?;
-        rows.push([format!("`{name}`{mark}"), kind, meaning]);
+        rows.push([format!("`{name}`{required_note}"), kind, meaning]);
     }
     let (about, effect) = (described(tool, text("summary")?)?, text("x-effect")?);
     Ok(format!("\n## `{tool}`\n\n{about} It *{effect}*.\n{}", table(["argument", "type", "meaning"], &rows)))
 }
 
-/// One word or a list of words, without `null`.
+/// The strings in a schema member that is either one string or an array of strings. The word `null` is left out.
 fn words(value: &Value) -> Vec<&str> {
     let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     values.iter().filter_map(Value::as_str).filter(|it| *it != "null").collect()

@@ -1,4 +1,8 @@
-//! The limits of an extraction. The child applies them before it replies, and the parent applies them to the reply.
+//! The size limits of an *extraction*: the text, symbols, used names, imports and citations that a parser finds in a
+//! file.
+//!
+//! Parsers run in a sandboxed child process, which applies the limits before it replies. The parent process does not
+//! trust the child, so it applies them to the reply again. This file also has helpers that the parsers share.
 
 use redlatch_brain_model::{Extraction, Lines, Outcome, Symbol, SymbolKind};
 
@@ -8,12 +12,13 @@ pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
 pub(crate) const NAME_BYTES_MAX: usize = 200;
 /// The most bytes of an import or a citation.
 pub(crate) const TARGET_BYTES_MAX: usize = 400;
-/// The most symbols, used names, imports and citations of a file, each.
+/// The most entries in each of a file's lists: symbols, used names, imports and citations.
 pub(crate) const ITEMS_MAX: usize = 20_000;
-/// The most lines of one used name.
+/// The most line numbers that are kept for the uses of one name.
 const USES_MAX: usize = 200;
 
-/// Adds an item. A full list takes one more, so that [`apply`] reports the loss.
+/// Adds an item, unless the list is already over the limit. The list may exceed `ITEMS_MAX` by one item, so that
+/// [`apply`] notices the overflow and reports that items were lost.
 pub(crate) fn push<T>(list: &mut Vec<T>, item: T) {
     if list.len() <= ITEMS_MAX {
         list.push(item);
@@ -25,7 +30,7 @@ pub(crate) fn line_after(breaks: usize) -> u32 {
     u32::try_from(breaks + 1).unwrap_or(u32::MAX)
 }
 
-/// The number of lines. A final line break begins no line.
+/// The number of lines. A line break at the very end does not start another line.
 pub(crate) fn line_count(text: &[u8]) -> u32 {
     let text = text.strip_suffix(b"\n").unwrap_or(text);
     line_after(text.iter().filter(|it| **it == b'\n').count())
@@ -47,7 +52,7 @@ pub(crate) fn one_line(text: &str) -> String {
     line
 }
 
-/// A part of a document.
+/// Builds the symbol for a section of a document, which runs from line `first` to line `last`.
 pub(crate) fn section(name: &str, first: u32, last: u32) -> Symbol {
     let name = one_line(name);
     Symbol { signature: name.clone(), name, kind: SymbolKind::Section, lines: Lines { first, last } }
@@ -74,7 +79,7 @@ impl Outline {
         }
     }
 
-    /// The sections. [`apply`] ends the open ones at the last line.
+    /// Returns the sections. Those that are still open end at line `u32::MAX`, which [`apply`] lowers to the last line.
     pub(crate) fn into_sections(self) -> Vec<Symbol> {
         self.sections
     }
@@ -89,7 +94,7 @@ fn is_plain(text: &str, bytes_max: usize) -> bool {
     (1..=bytes_max).contains(&text.len()) && !text.contains(char::is_control)
 }
 
-/// Returns whether the list has lost an item.
+/// Keeps the first `ITEMS_MAX` valid items. Returns whether any item was removed.
 fn keep<T>(list: &mut Vec<T>, is_valid: impl FnMut(&mut T) -> bool) -> bool {
     let before = list.len();
     list.retain_mut(is_valid);
@@ -97,47 +102,53 @@ fn keep<T>(list: &mut Vec<T>, is_valid: impl FnMut(&mut T) -> bool) -> bool {
     list.len() < before
 }
 
-/// Makes any extraction of `bytes` keep the promises of its type: sizes, order, and lines within the text.
-pub(crate) fn apply(mut read: Extraction, bytes: &[u8]) -> Extraction {
-    read.reason = one_line(&read.reason);
-    if read.reason.is_empty() {
+/// Corrects an extraction of the file `bytes` so that it meets the guarantees of `Extraction`: all sizes are within the
+/// limits, the lists are sorted, and all line numbers are inside the text.
+///
+/// The outcome `Ingested` becomes `Degraded` if items had to be dropped, or if a file that is not empty has no items.
+pub(crate) fn apply(mut extraction: Extraction, bytes: &[u8]) -> Extraction {
+    extraction.reason = one_line(&extraction.reason);
+    if extraction.reason.is_empty() {
         return Extraction::empty(Outcome::Failed, "the parser gave no reason");
     }
-    if !read.outcome.is_read() {
-        return Extraction::empty(read.outcome, read.reason);
+    if !extraction.outcome.is_read() {
+        return Extraction::empty(extraction.outcome, extraction.reason);
     }
-    if read.text.as_ref().is_some_and(|it| it.len() > TEXT_BYTES_MAX) {
+    if extraction.text.as_ref().is_some_and(|it| it.len() > TEXT_BYTES_MAX) {
         return too_much_text();
     }
-    let last = line_count(read.text.as_ref().map_or(bytes, String::as_bytes));
-    let all = Lines { first: 1, last };
-    let mut has_lost = keep(&mut read.symbols, |it| {
+    let last = line_count(extraction.text.as_ref().map_or(bytes, String::as_bytes));
+    let all_lines = Lines { first: 1, last };
+    let mut has_lost_items = keep(&mut extraction.symbols, |it| {
         it.lines.last = it.lines.last.min(last).max(it.lines.first);
         it.signature = one_line(&it.signature);
-        all.contains(it.lines.first) && is_plain(&it.name, NAME_BYTES_MAX)
+        all_lines.contains(it.lines.first) && is_plain(&it.name, NAME_BYTES_MAX)
     });
-    has_lost |= keep(&mut read.references, |it| {
-        it.lines.retain(|line| all.contains(*line));
+    has_lost_items |= keep(&mut extraction.references, |it| {
+        it.lines.retain(|line| all_lines.contains(*line));
         it.lines.sort_unstable();
         it.lines.dedup();
         it.lines.truncate(USES_MAX);
         !it.lines.is_empty() && is_plain(&it.name, NAME_BYTES_MAX)
     });
-    has_lost |= keep(&mut read.imports, |it| all.contains(it.line) && is_plain(&it.target, TARGET_BYTES_MAX));
-    has_lost |= keep(&mut read.citations, |it| all.contains(it.line) && is_plain(&it.text, TARGET_BYTES_MAX));
-    read.symbols.sort_by_key(|it| it.lines.first);
-    read.references.sort_by(|one, other| one.name.cmp(&other.name));
-    read.references.dedup_by(|one, other| one.name == other.name);
-    read.imports.sort_by_key(|it| it.line);
-    read.citations.sort_by_key(|it| it.line);
+    has_lost_items |=
+        keep(&mut extraction.imports, |it| all_lines.contains(it.line) && is_plain(&it.target, TARGET_BYTES_MAX));
+    has_lost_items |=
+        keep(&mut extraction.citations, |it| all_lines.contains(it.line) && is_plain(&it.text, TARGET_BYTES_MAX));
+    extraction.symbols.sort_by_key(|it| it.lines.first);
+    extraction.references.sort_by(|one, other| one.name.cmp(&other.name));
+    extraction.references.dedup_by(|one, other| one.name == other.name);
+    extraction.imports.sort_by_key(|it| it.line);
+    extraction.citations.sort_by_key(|it| it.line);
 
-    let items = read.symbols.len() + read.references.len() + read.imports.len() + read.citations.len();
-    if read.outcome == Outcome::Ingested && has_lost {
-        read.outcome = Outcome::Degraded;
-        read.reason = format!("some names are left out: they are too long, or there are more than {ITEMS_MAX}");
-    } else if read.outcome == Outcome::Ingested && items == 0 && !bytes.is_empty() {
-        read.outcome = Outcome::Degraded;
-        read.reason = "words without structure: the file has no definition, section or reference".to_owned();
+    let items =
+        extraction.symbols.len() + extraction.references.len() + extraction.imports.len() + extraction.citations.len();
+    if extraction.outcome == Outcome::Ingested && has_lost_items {
+        extraction.outcome = Outcome::Degraded;
+        extraction.reason = format!("some names are left out: they are too long, or there are more than {ITEMS_MAX}");
+    } else if extraction.outcome == Outcome::Ingested && items == 0 && !bytes.is_empty() {
+        extraction.outcome = Outcome::Degraded;
+        extraction.reason = "words without structure: the file has no definition, section or reference".to_owned();
     }
-    read
+    extraction
 }

@@ -1,4 +1,7 @@
-//! The child process, and its messages.
+//! The sandboxed child process that parses files, and the messages that it exchanges with its parent, `Parsers`.
+//!
+//! The first message is a `Task`, which says what kind of child to be. Each later message is a `Job`: one file to
+//! parse.
 //!
 //! ```text
 //!   parent ── Task ─▶ child enters its sandbox ── missing protections ─▶ parent
@@ -37,7 +40,7 @@ pub(crate) struct Job<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
-/// Makes this process a child of [`Parsers`](crate::Parsers), until standard input ends.
+/// Enters the sandbox, and parses the files that [`Parsers`](crate::Parsers) sends, until standard input ends.
 ///
 /// Call it before any other thread starts, because the sandbox covers only the calling thread. Afterwards the process
 /// can do little but exit.
@@ -45,7 +48,7 @@ pub(crate) struct Job<'a> {
 /// # Errors
 /// If a pipe breaks, or if the input does not come from `Parsers`.
 pub fn serve() -> io::Result<()> {
-    // Standard output itself would flush at each line break.
+    // Write to a copy of the descriptor, because `io::stdout()` would flush at each line break.
     serve_on(File::from(io::stdout().as_fd().try_clone_to_owned()?), &InProcess)
 }
 
@@ -54,6 +57,7 @@ pub(crate) fn serve_on(mut output: File, extractor: &dyn Extractor) -> io::Resul
     if let Task::Pdf = decode(&receive(&mut input)?)? {
         let program = pdf::program().ok_or_else(|| io::Error::other("pdftotext is not installed"))?;
         send(&mut output, &sandbox::enter(Some(program)))?;
+        // `exec` replaces this process, and returns only if it fails.
         return Err(pdf::command(program).stdout(output).exec());
     }
     send(&mut output, &sandbox::enter(None))?;

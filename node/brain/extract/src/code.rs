@@ -1,4 +1,5 @@
-//! Reads source code with tree-sitter: one parse, and one walk over the tree.
+//! Extracts the definitions, used names and imports of a source file. Tree-sitter parses the file once, and the module
+//! `walk` collects everything in one pass over the syntax tree.
 
 mod cpp;
 mod grammar;
@@ -17,11 +18,13 @@ pub(crate) use grammar::Language;
 
 /// A tree needs up to 300 times the memory of its source.
 const SOURCE_BYTES_MAX: usize = 4 << 20;
-/// Tree-sitter reports progress after every 100 steps. This allows 20 steps a byte; ordinary code needs about one.
+/// Limits the work of a parse. Tree-sitter reports progress after every 100 steps, so one report for every 5 bytes
+/// allows 20 steps for each byte. Ordinary code needs about one step for each byte.
 const BYTES_PER_REPORT: usize = 5;
 const REPORTS_MIN: usize = 1000;
 
-/// Builds the tree, or says why not. The limit counts steps, so it gives the same result on every machine.
+/// Builds the syntax tree, or returns the reason for giving up. The work is limited in steps and not in time, so that
+/// the result is the same on every machine.
 pub(crate) fn parse(language: Language, source: &[u8]) -> Result<Tree, String> {
     if source.len() > SOURCE_BYTES_MAX {
         return Err(format!("the code has more than {} MiB", SOURCE_BYTES_MAX >> 20));
@@ -32,33 +35,34 @@ pub(crate) fn parse(language: Language, source: &[u8]) -> Result<Tree, String> {
 fn parse_within(language: Language, source: &[u8], mut reports_left: usize) -> Result<Tree, String> {
     let mut parser = Parser::new();
     parser.set_language(&language.grammar()).map_err(|error| error.to_string())?;
-    let mut count = |_: &ParseState| {
+    let mut count_report = |_: &ParseState| {
         reports_left = reports_left.saturating_sub(1);
         if reports_left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    let options = ParseOptions::new().progress_callback(&mut count);
+    let options = ParseOptions::new().progress_callback(&mut count_report);
     let tree = parser.parse_with_options(&mut |at, _| source.get(at..).unwrap_or_default(), None, Some(options));
     tree.ok_or_else(|| "parsing takes too many steps".to_owned())
 }
 
 pub(crate) fn read(language: Language, text: &str) -> Extraction {
+    // Some macros of C++ confuse the parser. They are blanked out for the parse, and still recorded as used names.
     let prepared = (language == Language::Cpp).then(|| cpp::without_marks(text));
-    let (plain, marks) = prepared.unzip();
-    let tree = match parse(language, plain.as_deref().unwrap_or(text.as_bytes())) {
+    let (cleaned_source, blanked_macros) = prepared.unzip();
+    let tree = match parse(language, cleaned_source.as_deref().unwrap_or(text.as_bytes())) {
         Ok(tree) => tree,
         Err(reason) => {
             return Extraction::empty(Outcome::Degraded, format!("words without structure: {reason}"));
         }
     };
-    let mut read = walk::read(language, &tree, text, &marks.unwrap_or_default());
+    let mut extraction = walk::read(language, &tree, text, &blanked_macros.unwrap_or_default());
     if tree.root_node().has_error() {
-        read.outcome = Outcome::Degraded;
-        read.reason = format!("syntax error on line {}", first_error(&tree));
+        extraction.outcome = Outcome::Degraded;
+        extraction.reason = format!("syntax error on line {}", first_error(&tree));
     }
-    read
+    extraction
 }
 
-/// The line of the first innermost node with an error.
+/// The line of the first syntax error. Descends into the first child with an error, until no child has an error.
 fn first_error(tree: &Tree) -> u32 {
     let mut cursor = tree.walk();
     loop {

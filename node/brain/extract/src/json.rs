@@ -1,4 +1,4 @@
-//! Reads the top-level keys of JSON as sections.
+//! The parser for JSON files. Each top-level key becomes a section, which covers the lines of the key and its value.
 
 use redlatch_brain_model::{Extraction, Outcome, Symbol};
 use serde::de::IgnoredAny;
@@ -7,32 +7,35 @@ use crate::bounds::{self, section};
 use crate::text::LineFinder;
 
 pub(crate) fn read(text: &str) -> Extraction {
-    let mut read = match serde_json::from_str::<IgnoredAny>(text) {
+    let mut extraction = match serde_json::from_str::<IgnoredAny>(text) {
         Ok(_) => Extraction::empty(Outcome::Ingested, "parsed"),
         Err(error) => Extraction::empty(Outcome::Degraded, format!("syntax error on line {}", error.line())),
     };
-    read.symbols = keys(text);
-    read
+    extraction.symbols = keys(text);
+    extraction
 }
 
-/// Accepts comments and broken text too, which many configuration files have.
+/// Returns a section for each top-level key. The scan tolerates comments and invalid JSON, because many configuration
+/// files have them.
 fn keys(text: &str) -> Vec<Symbol> {
     let mut sections: Vec<Symbol> = Vec::new();
     let mut lines = LineFinder::new(text);
     let mut at = 0;
     let mut depth = 0_usize;
-    let mut string = 0..0;
+    let mut last_string = 0..0;
     let mut is_in_value = false;
     while let rest @ [first, ..] = &text.as_bytes()[at..] {
         let length = token_length(rest);
         match first {
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth = depth.saturating_sub(1),
-            b'"' => string = at..at + length,
+            b'"' => last_string = at..at + length,
             b',' if depth == 1 => is_in_value = false,
             b':' if depth == 1 => {
-                let line = lines.line(string.start);
-                let key = serde_json::from_str::<String>(text.get(std::mem::take(&mut string)).unwrap_or_default());
+                // The string before a top-level colon is a key.
+                let line = lines.line(last_string.start);
+                let key =
+                    serde_json::from_str::<String>(text.get(std::mem::take(&mut last_string)).unwrap_or_default());
                 let key = key.ok().map(|it| section(&it, line, line)).filter(|it| !it.name.is_empty());
                 is_in_value = key.is_some();
                 if let Some(key) = key {
@@ -41,9 +44,9 @@ fn keys(text: &str) -> Vec<Symbol> {
             }
             _ => {}
         }
-        let extends = is_in_value && depth > 0 && !first.is_ascii_whitespace() && *first != b'/';
+        let extends_section = is_in_value && depth > 0 && !first.is_ascii_whitespace() && *first != b'/';
         if let Some(open) = sections.last_mut()
-            && extends
+            && extends_section
         {
             open.lines.last = lines.line(at);
         }
@@ -52,7 +55,8 @@ fn keys(text: &str) -> Vec<Symbol> {
     sections
 }
 
-/// The length of a string or a comment, and otherwise 1.
+/// The length of the string or comment at the start of `rest`, or 1 for any other byte. A string or comment that is
+/// never closed takes all of `rest`.
 fn token_length(rest: &[u8]) -> usize {
     let length = match rest {
         [b'/', b'/', ..] => rest.iter().position(|it| *it == b'\n'),

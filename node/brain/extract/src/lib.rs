@@ -6,8 +6,9 @@
 //!      └────── a PDF ───────▶ child: serve, then pdftotext ──────────────────────┘
 //! ```
 //!
-//! An extraction depends only on the bytes and on the provider, which the path's extension selects. This crate must not
-//! read a repository or run anything from one.
+//! An *extraction* is what a parser finds in one file, such as its symbols, used names and imports. In this crate,
+//! a *provider* is the parser for one format, and the path's extension selects it. An extraction depends only on the
+//! file's bytes and on the provider. This crate must not read a repository or run anything from one.
 
 #![forbid(unsafe_code)]
 

@@ -6,15 +6,16 @@ use redlatch_brain_model::{Citation, CitationKind, Extraction, Outcome};
 use crate::bounds::{self, Outline};
 use crate::text::LineFinder;
 
-/// With another ending, `a.b` is a member of `a` and no file.
+/// The extensions that make inline code such as `a.b` a file name. With any other ending, `b` is a member of `a`.
 const EXTENSIONS: &str = "c cc cfg cjs conf cpp css csv go h hpp html ini java js json jsx lock md mjs pdf png proto py rb \
     rs rst sh sql svg toml ts tsx txt xml yaml yml";
 
 pub(crate) fn read(text: &str) -> Extraction {
     let options = Options::ENABLE_TABLES | Options::ENABLE_FOOTNOTES | Options::ENABLE_YAML_STYLE_METADATA_BLOCKS;
-    let mut read = Extraction::empty(Outcome::Ingested, "parsed");
+    let mut extraction = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut outline = Outline::default();
+    // While inside a heading: its line, and its text so far.
     let mut heading: Option<(u32, String)> = None;
     for (event, range) in Parser::new_ext(text, options).into_offset_iter() {
         match (&event, &mut heading) {
@@ -35,11 +36,14 @@ pub(crate) fn read(text: &str) -> Extraction {
             _ => None,
         };
         if let Some((kind, text)) = cited {
-            bounds::push(&mut read.citations, Citation { kind, text: text.to_string(), line: lines.line(range.start) });
+            bounds::push(
+                &mut extraction.citations,
+                Citation { kind, text: text.to_string(), line: lines.line(range.start) },
+            );
         }
     }
-    read.symbols = outline.into_sections();
-    read
+    extraction.symbols = outline.into_sections();
+    extraction
 }
 
 fn is_local(target: &str) -> bool {
@@ -47,7 +51,8 @@ fn is_local(target: &str) -> bool {
     !target.is_empty() && !has_scheme && !target.starts_with("//")
 }
 
-/// A plain word is neither path nor symbol, because it is as often a command or a value.
+/// Whether a piece of inline code cites a path or a symbol. Returns `None` if it looks like neither. A plain word gives
+/// `None` too, because it is just as often a command or a value.
 fn kind_of_code(code: &str) -> Option<CitationKind> {
     let is_path_like =
         code.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) && code.contains(char::is_alphabetic);
@@ -55,6 +60,7 @@ fn kind_of_code(code: &str) -> Option<CitationKind> {
         !stem.is_empty() && EXTENSIONS.split(' ').any(|it| it.eq_ignore_ascii_case(ending))
     });
     if is_path_like && (code.contains('/') || has_extension) {
+        // An absolute path or a command-line option is not a file of the repository.
         return (!code.starts_with(['/', '-'])).then_some(CitationKind::Path);
     }
     let name = code.trim_end_matches("()").trim_end_matches('!');
@@ -64,6 +70,7 @@ fn kind_of_code(code: &str) -> Option<CitationKind> {
     };
     let is_name = name.split("::").flat_map(|it| it.split('.')).all(is_identifier);
     let has_both_cases = name.contains(char::is_uppercase) && name.contains(char::is_lowercase);
-    let is_marked = name.len() < code.len() || name.contains(['_', ':']) || has_both_cases;
-    (is_name && is_marked).then_some(CitationKind::Symbol)
+    let is_call_or_macro = name.len() < code.len();
+    let looks_like_code = is_call_or_macro || name.contains(['_', ':']) || has_both_cases;
+    (is_name && looks_like_code).then_some(CitationKind::Symbol)
 }

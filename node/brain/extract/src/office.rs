@@ -1,6 +1,8 @@
 //! Reads the text of Word, Excel, PowerPoint and OpenDocument files, which are zip archives of XML.
 //!
-//! A paragraph or a row becomes a line. Headings, sheets and slides become sections.
+//! A *part* is one file inside such an archive. In the extracted text, each paragraph or spreadsheet row becomes a
+//! line.
+//! Headings, sheets and slides become sections.
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};
@@ -15,7 +17,7 @@ use crate::xml::{self, Item, attribute};
 
 /// The most bytes that are unpacked from one archive. The sizes that the archive states are not trusted.
 const UNPACKED_BYTES_MAX: u64 = 64 << 20;
-/// The container of encrypted files, and of the formats before 2007.
+/// The first bytes of Microsoft's compound file format, which holds encrypted files and the formats before 2007.
 const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
 
 /// Why a file is not read.
@@ -81,6 +83,7 @@ impl Archive<'_> {
         self.zip.index_for_name(part).is_some()
     }
 
+    /// Unpacks `part` within the budget, and calls `visit` for each tag and text of its XML.
     fn walk(&mut self, part: &str, mut visit: impl FnMut(Item<'_>)) -> Result<(), Refusal> {
         let corrupt = |what| Refusal::Corrupt(format!("{part} {what}"));
         let file = self.zip.by_name(part).map_err(|error| match error {
@@ -95,7 +98,10 @@ impl Archive<'_> {
         xml::walk(&text, |item, _| visit(item)).map_err(|_| corrupt("has a syntax error"))
     }
 
-    /// The names and parts of the sheets or slides that `folder/index` lists, in their order.
+    /// Returns the name and the part of each sheet or slide, in the order of the document.
+    ///
+    /// The part `folder/index` has one `element` with an id for each sheet or slide. Its `.rels` file maps these ids to
+    /// parts.
     fn listed(&mut self, folder: &str, index: &str, element: &str) -> Result<Vec<(String, String)>, Refusal> {
         let mut targets = BTreeMap::new();
         self.walk(&format!("{folder}/_rels/{index}.rels"), |item| {
@@ -124,6 +130,7 @@ impl Archive<'_> {
 #[derive(Default)]
 struct Document {
     text: String,
+    /// The number of line breaks in `text`.
     breaks: usize,
     /// Where the current line begins.
     line_start: usize,
@@ -131,14 +138,15 @@ struct Document {
 }
 
 impl Document {
-    /// Extends the current line. Text over the limit stops growing, and is refused later.
-    fn write(&mut self, part: &str) {
+    /// Extends the current line. Once the text is over the limit, nothing is added, and `bounds::apply` later refuses
+    /// the file.
+    fn write(&mut self, piece: &str) {
         if self.text.len() <= TEXT_BYTES_MAX {
-            self.text.extend(part.chars().map(|it| if it.is_control() && it != '\t' { ' ' } else { it }));
+            self.text.extend(piece.chars().map(|it| if it.is_control() && it != '\t' { ' ' } else { it }));
         }
     }
 
-    /// Ends the current line unless it is empty. With a level, the line is a heading.
+    /// Ends the current line unless it is empty. If `level` is given, the line is a heading of that level.
     fn end_line(&mut self, level: Option<u8>) {
         let line = self.text[self.line_start..].trim_end();
         if let Some(level) = level
@@ -162,7 +170,8 @@ impl Document {
     }
 }
 
-/// Reads a part of Word or PowerPoint.
+/// Appends the paragraphs in one part of a Word or PowerPoint file. In their XML, `p` is a paragraph, `t` holds text,
+/// and `pStyle` gives the paragraph's style.
 fn paragraphs(archive: &mut Archive<'_>, part: &str, document: &mut Document) -> Result<(), Refusal> {
     let mut is_text = false;
     let mut level = None;
@@ -184,6 +193,10 @@ fn heading_level(style: &str) -> Option<u8> {
     }
 }
 
+/// Appends the sheets of an Excel file, with a tab between the cells of a row.
+///
+/// In its XML, `c` is a cell, and `v` or `t` holds the value. If the cell has the type `s`, the value is an index into
+/// the table of shared strings, in which each `si` is one string.
 fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Refusal> {
     const STRINGS: &str = "xl/sharedStrings.xml";
     let mut strings = Vec::<String>::new();
@@ -223,28 +236,29 @@ fn workbook(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Re
     Ok(())
 }
 
+/// Appends the content of an OpenDocument file. In its XML, `p` is a paragraph, `h` is a heading, and `s` is a space.
 fn open_document(archive: &mut Archive<'_>, document: &mut Document) -> Result<(), Refusal> {
     let mut is_encrypted = false;
     archive.walk("META-INF/manifest.xml", |item| is_encrypted |= matches!(item, Item::Open("encryption-data", _)))?;
     if is_encrypted {
         return Err(Refusal::Encrypted);
     }
-    let mut paragraphs = 0_usize;
+    let mut paragraph_depth = 0_usize;
     let mut level = None;
     let mut is_spreadsheet = false;
     archive.walk("content.xml", |item| match item {
         Item::Open("spreadsheet", _) => is_spreadsheet = true,
         Item::Open("table", tag) if is_spreadsheet => document.begin(&attribute(tag, "name").unwrap_or_default()),
         Item::Open("page", tag) => document.begin(&attribute(tag, "name").unwrap_or_default()),
-        Item::Open("p", _) => paragraphs += 1,
+        Item::Open("p", _) => paragraph_depth += 1,
         Item::Open("h", tag) => {
-            paragraphs += 1;
+            paragraph_depth += 1;
             level = attribute(tag, "outline-level").and_then(|it| it.parse().ok()).or(Some(1));
         }
-        Item::Text(text) if paragraphs > 0 => document.write(text),
+        Item::Text(text) if paragraph_depth > 0 => document.write(text),
         Item::Open("s" | "tab" | "line-break", _) => document.write(" "),
         Item::Close("p" | "h") => {
-            paragraphs -= 1;
+            paragraph_depth -= 1;
             if is_spreadsheet { document.write("\t") } else { document.end_line(level.take()) }
         }
         Item::Close("table-row") => document.end_line(None),

@@ -9,18 +9,18 @@ use redlatch_brain_model::{Extraction, Outcome};
 use crate::bounds::{self, Outline, TEXT_BYTES_MAX, line_after};
 use crate::process::Process;
 
-/// `PATH` is not searched, because it may lead into the repository.
+/// Where to look for `pdftotext`. `PATH` is not searched, because it may lead into the repository.
 const PROGRAMS: [&str; 3] = ["/usr/bin/pdftotext", "/usr/local/bin/pdftotext", "/opt/homebrew/bin/pdftotext"];
 /// Exit codes of `pdftotext`.
 const CANNOT_OPEN: i32 = 1;
 const NOT_PERMITTED: i32 = 3;
 
-/// The installed program.
+/// The path of `pdftotext`, or `None` if it is not installed.
 pub(crate) fn program() -> Option<&'static Path> {
     PROGRAMS.into_iter().map(Path::new).find(|it| it.is_file())
 }
 
-/// Converts standard input to standard output.
+/// The command that reads a PDF from standard input, and writes its text to standard output.
 pub(crate) fn command(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.args(["-enc", "UTF-8", "-eol", "unix", "-", "-"]).env_clear();
@@ -47,10 +47,10 @@ pub(crate) fn read(
         }
         Err(error) => return Ok(process.failure(&error)),
     };
-    let complaints = process.complaints();
+    let stderr = process.complaints();
     Ok(match status.code() {
-        Some(0) => pages(&String::from_utf8_lossy(&output), complaints.contains("Syntax Error")),
-        Some(CANNOT_OPEN) if complaints.contains("password") || complaints.contains("security handler") => {
+        Some(0) => pages(&String::from_utf8_lossy(&output), stderr.contains("Syntax Error")),
+        Some(CANNOT_OPEN) if stderr.contains("password") || stderr.contains("security handler") => {
             Extraction::empty(Outcome::Unsupported, "encrypted")
         }
         Some(NOT_PERMITTED) => Extraction::empty(Outcome::Unsupported, "encrypted: its text may not be copied"),
@@ -59,6 +59,7 @@ pub(crate) fn read(
     })
 }
 
+/// Builds the extraction from the output of `pdftotext`. `is_damaged` says that the program reported syntax errors.
 fn pages(output: &str, is_damaged: bool) -> Extraction {
     let mut text = String::new();
     let mut line_count = 0;

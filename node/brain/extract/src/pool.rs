@@ -1,4 +1,5 @@
-//! The parent's side: a pool of child processes. The parent trusts no reply.
+//! The pool of sandboxed child processes in which the brain parses files. This is the parent's side, and the module
+//! `child` is the other side. The parent does not trust a child, so it applies the limits of `bounds` to every reply.
 
 use std::io;
 use std::process::Command;
@@ -13,14 +14,16 @@ use crate::provider::{Provider, without_parser};
 use crate::sandbox::Protection;
 use crate::{bounds, pdf};
 
-/// A command to start, and the channel that receives its process.
+/// A request to the starter thread: the command to start, and the channel on which the thread returns the process.
 type Order = (Command, mpsc::Sender<io::Result<Process>>);
 
-/// Reads files in sandboxed child processes. It starts a child only when a thread finds no idle one, and keeps it.
+/// Reads files in sandboxed child processes. A new child starts only when a calling thread finds no idle child.
+/// Afterwards the child is kept for later files.
 pub struct Parsers {
     command: Box<dyn Fn() -> Command + Send + Sync>,
     timeout: Duration,
     idle: Mutex<Vec<Process>>,
+    /// The channel to the thread that starts all children. `None` until the first child is needed.
     starter: Mutex<Option<mpsc::Sender<Order>>>,
 }
 
@@ -48,7 +51,10 @@ impl Parsers {
         self.start(Task::Parse).map(|(_process, missing)| missing)
     }
 
-    /// Linux kills a child when the thread that started it ends. So one thread starts all, and lives as long as the pool.
+    /// Starts a child process on the starter thread, and creates that thread on first use.
+    ///
+    /// Linux kills a child when the thread that started it ends. So a single thread starts all children, and lives as
+    /// long as the pool.
     fn spawn(&self) -> io::Result<Process> {
         let starter = match &mut *lock(&self.starter) {
             Some(starter) => starter.clone(),
@@ -76,7 +82,8 @@ impl Parsers {
             )
         };
         let mut process = self.spawn().map_err(|error| failed(error, ""))?;
-        // If the child has already ended, the read fails too, and collects the child's message.
+        // Read even if the send fails. If the child has already ended, the read fails too, but it also collects what
+        // the child wrote to standard error.
         let sent = send(&mut process, &task);
         let missing = receive(&mut process).and_then(|frame| sent.and_then(|()| decode(&frame)));
         let missing = missing.map_err(|error| failed(error, &process.complaints()))?;
@@ -85,7 +92,7 @@ impl Parsers {
     }
 
     fn parse(&self, job: &Job<'_>) -> io::Result<Extraction> {
-        // A child that was killed while idle must not fail the next file.
+        // Take an idle child that is still running. A child that was killed while idle must not fail this file.
         let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find_map(|mut it| it.is_running().then_some(it));
         let mut process = match idle {
             Some(process) => process,
@@ -93,9 +100,9 @@ impl Parsers {
         };
         process.allow(self.timeout);
         match send(&mut process, job).and_then(|()| decode(&receive(&mut process)?)) {
-            Ok(read) => {
+            Ok(extraction) => {
                 lock(&self.idle).push(process);
-                Ok(read)
+                Ok(extraction)
             }
             Err(error) => Ok(process.failure(&error)),
         }
@@ -108,14 +115,14 @@ impl Extractor for Parsers {
     }
 
     fn extract(&self, path: &str, bytes: &[u8]) -> io::Result<Extraction> {
-        if let Some(read) = without_parser(bytes) {
-            return Ok(read);
+        if let Some(extraction) = without_parser(bytes) {
+            return Ok(extraction);
         }
-        let read = match Provider::of(path) {
+        let extraction = match Provider::of(path) {
             Provider::Pdf(program) => pdf::read(program, bytes, |_| Ok(self.start(Task::Pdf)?.0))?,
             _ => self.parse(&Job { path, bytes })?,
         };
-        Ok(bounds::apply(read, bytes))
+        Ok(bounds::apply(extraction, bytes))
     }
 }
 

@@ -1,4 +1,7 @@
-//! A child process whose pipes have a deadline, and the frames that cross the pipes.
+//! Talks to a parser's child process through pipes, with a deadline on every read and write.
+//!
+//! A *frame* is one message on a pipe: its length, and then its CBOR. A process's *complaints* are the first bytes that
+//! it wrote to standard error.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
@@ -11,9 +14,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::Errno;
 
-/// The time for one file. It is only the backstop: the limits on sizes and steps end almost every file long before.
+/// The time allowed for one file. It is a last resort: the limits on sizes and steps almost always end a parse sooner.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-/// More than any file, and more than any extraction within its bounds.
+/// The largest frame. It has room for any file that is parsed, and for any extraction within the limits of `bounds`.
 const FRAME_BYTES_MAX: u32 = 64 << 20;
 const COMPLAINT_BYTES_MAX: usize = 4096;
 
@@ -44,7 +47,8 @@ pub(crate) fn decode<'a, T: minicbor::Decode<'a, ()>>(frame: &'a [u8]) -> io::Re
     minicbor::decode(frame).map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))
 }
 
-/// Reading and writing fail with [`ErrorKind::TimedOut`] after the deadline. Dropping kills the process.
+/// A running child process. Reading and writing fail with [`ErrorKind::TimedOut`] after the deadline. Dropping kills
+/// the process.
 pub(crate) struct Process {
     child: Child,
     input: Option<ChildStdin>,
@@ -71,7 +75,7 @@ impl Process {
         Ok(process)
     }
 
-    /// Sets the deadline.
+    /// Sets the deadline to `timeout` from this moment.
     pub(crate) fn allow(&mut self, timeout: Duration) {
         self.deadline = Instant::now() + timeout;
     }
@@ -84,18 +88,21 @@ impl Process {
         String::from_utf8_lossy(&self.complaints).into_owned()
     }
 
-    /// Gives the process its whole input, and returns its whole output. The process must read before it writes.
+    /// Gives the process its whole input, and returns its whole output and its exit status. Fails with `FileTooLarge`
+    /// if the output exceeds `bytes_max`. The process must read all its input before it writes, or both sides may
+    /// block.
     pub(crate) fn convert(&mut self, input: &[u8], bytes_max: usize) -> io::Result<(Vec<u8>, ExitStatus)> {
         match self.write_all(input) {
-            // The exit status says why the process has stopped reading.
             Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
+            // Close the input. A broken pipe is not an error here: the exit status says why the process stopped
+            // reading.
             _ => self.input = None,
         }
         let mut output = Vec::new();
         if Read::by_ref(self).take(bytes_max as u64 + 1).read_to_end(&mut output)? > bytes_max {
             return Err(ErrorKind::FileTooLarge.into());
         }
-        // A process closes its pipes shortly before it has an exit status.
+        // Read standard error to its end. Then poll for the exit status, which appears shortly after the pipes close.
         loop {
             let is_stderr_open = self.errors.is_some();
             if !is_stderr_open && let Some(status) = self.child.try_wait()? {
@@ -105,7 +112,7 @@ impl Process {
         }
     }
 
-    /// Kills the process, and returns the extraction of the file on which it has failed.
+    /// Kills the process, and returns an extraction with the outcome `Failed` for the file that caused `error`.
     pub(crate) fn failure(self, error: &io::Error) -> Extraction {
         let reason = match error.kind() {
             ErrorKind::TimedOut => "the parser timed out",
@@ -115,11 +122,13 @@ impl Process {
         Extraction::empty(Outcome::Failed, reason)
     }
 
-    /// Waits at most `pause` until the output (`IN`) or the input (`OUT`) is ready, and returns whether it is. It also
-    /// reads standard error, which would block the process when full.
+    /// Waits at most `pause` for a pipe, and returns whether that pipe is ready. `wanted` selects the pipe: `IN` is the
+    /// process's output, `OUT` is its input, and empty flags select neither.
+    ///
+    /// It also reads standard error, because the process would block once that pipe is full.
     fn poll(&mut self, wanted: PollFlags, pause: Duration) -> io::Result<bool> {
-        let left = self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
-        let timeout = Timespec::try_from(left.min(pause)).map_err(io::Error::other)?;
+        let time_left = self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
+        let timeout = Timespec::try_from(time_left.min(pause)).map_err(io::Error::other)?;
         let pipe = match wanted {
             PollFlags::IN => Some(self.output.as_fd()),
             PollFlags::OUT => self.input.as_ref().map(AsFd::as_fd),

@@ -1,4 +1,5 @@
-//! Selects the provider of a file, and runs it in this process.
+//! Selects the *provider* of a file, which is the parser for its format, and runs that parser in the calling process.
+//! The sandboxed child calls this code for each file that it receives.
 
 use std::borrow::Cow;
 use std::io;
@@ -10,11 +11,11 @@ use crate::code::{self, Language};
 use crate::process::{Process, TIMEOUT};
 use crate::{bounds, json, markdown, office, pdf, text, xml};
 
-/// What reads a file.
+/// The parser that reads a file.
 #[derive(Clone, Copy)]
 pub(crate) enum Provider {
     Code(Language),
-    /// C or C++.
+    /// A `.h` file, whose content decides whether it is C or C++.
     Header,
     Markdown,
     Json,
@@ -53,7 +54,8 @@ impl Provider {
         }
     }
 
-    /// Raise a provider's number whenever it reads any file differently. Snapshots then read its files again.
+    /// The provider's name and version, which a snapshot stores with each file. Raise the version whenever the provider
+    /// reads any file differently, so that the next ingest parses its files again.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Provider::Code(Language::Rust) => "rust/1",
@@ -82,27 +84,28 @@ impl Provider {
 
     /// Reads a file. Without a sandbox around this call, the file must be trusted.
     pub(crate) fn read(self, bytes: &[u8]) -> io::Result<Extraction> {
-        if let Some(read) = without_parser(bytes) {
-            return Ok(read);
+        if let Some(extraction) = without_parser(bytes) {
+            return Ok(extraction);
         }
-        let read = match self {
+        let extraction = match self {
             Provider::Pdf(program) => pdf::read(program, bytes, |it| Process::start(pdf::command(it), TIMEOUT))?,
             Provider::Office => office::read(bytes),
             _ => match text::decode(bytes) {
                 None => Extraction::empty(Outcome::Unsupported, "binary"),
                 Some(Cow::Borrowed(text)) => self.read_text(text),
+                // The text was converted, so the extraction must carry it: its line numbers refer to this text.
                 Some(Cow::Owned(text)) => {
-                    let read = self.read_text(&text);
-                    Extraction { text: Some(text), ..read }
+                    let parsed = self.read_text(&text);
+                    Extraction { text: Some(text), ..parsed }
                 }
             },
         };
-        Ok(bounds::apply(read, bytes))
+        Ok(bounds::apply(extraction, bytes))
     }
 
     fn read_text(self, text: &str) -> Extraction {
         match (self, text::machine_made(text)) {
-            // Links point to the headings of generated pages too.
+            // Markdown is parsed even if it is generated, because links point to the headings of generated pages too.
             (Provider::Markdown, _) => markdown::read(text),
             (_, Some(reason)) => Extraction::empty(Outcome::Degraded, reason),
             (Provider::Code(language), None) => code::read(language, text),
@@ -118,7 +121,8 @@ fn header_language(text: &str) -> Language {
     if code::is_cpp(text) { Language::Cpp } else { Language::C }
 }
 
-/// The extraction of a file that needs no parser.
+/// The extraction of a file that needs no parser, because it is empty, too large, encrypted or a Git LFS pointer.
+/// Returns `None` for any other file.
 pub(crate) fn without_parser(bytes: &[u8]) -> Option<Extraction> {
     if bytes.is_empty() {
         return Some(Extraction::empty(Outcome::Ingested, "empty"));

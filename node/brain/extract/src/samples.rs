@@ -1,4 +1,4 @@
-//! Makes the files that the tests read.
+//! Sample files for this crate's tests: source code in each language, and builders of Office and PDF documents.
 
 use std::io::{Cursor, Write};
 
@@ -308,8 +308,10 @@ pub(crate) fn open_document(manifest: &str, content: &str) -> Vec<u8> {
     zip(&[("META-INF/manifest.xml", manifest), ("content.xml", content)])
 }
 
-/// A PDF with a page for each stream of drawing commands, and further entries in its trailer.
+/// Builds a PDF. Each of `pages` has the drawing commands of one page. `trailer` has extra entries for the PDF's
+/// trailer.
 pub(crate) fn pdf(pages: &[&str], trailer: &str) -> Vec<u8> {
+    // Objects 1 to 3 are the catalog, the list of pages and the font. Each page then adds itself and its content.
     let kids: Vec<_> = (0..pages.len()).map(|it| format!("{} 0 R", 4 + 2 * it)).collect();
     let mut objects = vec![
         "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),

@@ -1,4 +1,6 @@
-//! The sandbox that a child puts around itself. It needs no privilege, and also holds for root and inside another sandbox.
+//! The sandbox that a parser's child process enters before it reads any file.
+//!
+//! Entering needs no privilege. The sandbox also works if the process runs as root, or inside another sandbox.
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -40,7 +42,8 @@ impl fmt::Display for Protection {
     }
 }
 
-/// Restricts the calling thread for good, and returns what is missing. The thread may still execute `program`.
+/// Restricts the calling thread permanently, and returns the protections that this system could not apply. The thread
+/// may still execute `program`.
 pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
     let limits = [(Resource::Core, 0), (Resource::Fsize, 0), (Resource::Nproc, 0), (Resource::As, MEMORY_BYTES_MAX)];
     let lowered = limits.map(|(resource, limit)| lower(resource, limit));
@@ -51,12 +54,13 @@ pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
     missing
 }
 
-/// A lower limit of an outer sandbox stays.
+/// Lowers a resource limit, and returns whether that succeeded. If an outer sandbox has set a lower limit, it is kept.
 fn lower(resource: Resource, limit: u64) -> bool {
     let limit = Some(getrlimit(resource).current.map_or(limit, |it| it.min(limit)));
     setrlimit(resource, Rlimit { current: limit, maximum: limit }).is_ok()
 }
 
+/// Applies all protections except the resource limits, and returns those that could not be applied.
 #[cfg(target_os = "linux")]
 pub(crate) fn restrict(program: Option<&Path>) -> Vec<Protection> {
     use rustix::process::{Signal, set_parent_process_death_signal};

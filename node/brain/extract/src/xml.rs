@@ -1,4 +1,5 @@
-//! Reads XML. It expands no declared entity and loads nothing.
+//! Reads XML: `read` extracts the sections of an XML file, and the parser of Office files uses `walk` directly.
+//! Entities that a document declares are not expanded, and no external file is loaded.
 
 use quick_xml::Reader;
 use quick_xml::escape::{resolve_xml_entity, unescape};
@@ -8,7 +9,7 @@ use redlatch_brain_model::{Extraction, Outcome};
 use crate::bounds::{self, ITEMS_MAX, one_line, section};
 use crate::text::LineFinder;
 
-/// A part of a document. The names of elements have no prefix.
+/// One piece of an XML document. The names of elements are given without their namespace prefix.
 pub(crate) enum Item<'a> {
     Open(&'a str, &'a BytesStart<'a>),
     Close(&'a str),
@@ -17,7 +18,8 @@ pub(crate) enum Item<'a> {
     Entity,
 }
 
-/// Calls `visit` with each item and the offset of its first byte. A syntax error ends the walk with its offset.
+/// Calls `visit` with each item and the offset of its first byte. At a syntax error, stops and returns the error's
+/// offset as `Err`.
 pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result<(), usize> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
@@ -53,36 +55,37 @@ pub(crate) fn find_attribute(tag: &BytesStart<'_>, is_wanted: impl Fn(&str) -> b
     Some(unescape(&found.value).map_or_else(|_| found.value.to_string(), String::from))
 }
 
-/// The value of an attribute with any prefix.
+/// The value of the attribute `name`, whatever its namespace prefix is.
 pub(crate) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
     find_attribute(tag, |it| it.rsplit(':').next() == Some(name))
 }
 
-/// The root element and its children are the sections. An attribute `id` or `name` names a section.
+/// Extracts the root element and its direct children as sections. A section is named by its attribute `id` or `name`,
+/// or else by its element.
 pub(crate) fn read(text: &str) -> Extraction {
-    let mut read = Extraction::empty(Outcome::Ingested, "parsed");
+    let mut extraction = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut depth = 0;
-    // The depth of each open section, and its index in `read.symbols`.
+    // The depth of each open section, and its index in `extraction.symbols`.
     let mut open = Vec::new();
     let mut has_entity = false;
     let walked = walk(text, |item, at| match item {
         Item::Open(element, tag) => {
             depth += 1;
-            if depth <= 2 && read.symbols.len() <= ITEMS_MAX {
+            if depth <= 2 && extraction.symbols.len() <= ITEMS_MAX {
                 let name = attribute(tag, "id").or_else(|| attribute(tag, "name")).filter(|it| !it.trim().is_empty());
                 // The closing tag sets the last line.
                 let mut part = section(name.as_deref().unwrap_or(element), lines.line(at), u32::MAX);
                 part.signature = one_line(&format!("<{}>", &**tag));
-                open.push((depth, read.symbols.len()));
-                bounds::push(&mut read.symbols, part);
+                open.push((depth, extraction.symbols.len()));
+                bounds::push(&mut extraction.symbols, part);
             }
         }
         Item::Close(_) => {
             if let Some((_, index)) = open.pop_if(|(opened_at, _)| *opened_at == depth) {
-                // An empty element closes after its last byte.
+                // For `<a/>`, the offset of the close is just past the element, so step back by one byte.
                 let is_empty = text.as_bytes().get(..at).is_some_and(|it| it.ends_with(b"/>"));
-                read.symbols[index].lines.last = lines.line(at - usize::from(is_empty));
+                extraction.symbols[index].lines.last = lines.line(at - usize::from(is_empty));
             }
             depth -= 1;
         }
@@ -90,11 +93,11 @@ pub(crate) fn read(text: &str) -> Extraction {
         Item::Text(_) => {}
     });
     if let Err(at) = walked {
-        read.outcome = Outcome::Degraded;
-        read.reason = format!("syntax error on line {}", lines.line(at));
+        extraction.outcome = Outcome::Degraded;
+        extraction.reason = format!("syntax error on line {}", lines.line(at));
     } else if has_entity {
-        read.outcome = Outcome::Degraded;
-        read.reason = "its entities are not expanded".to_owned();
+        extraction.outcome = Outcome::Degraded;
+        extraction.reason = "its entities are not expanded".to_owned();
     }
-    read
+    extraction
 }

@@ -1,4 +1,7 @@
-//! The benchmark. Its ground truth is the history of any clone, and its baselines run beside it.
+//! The benchmark behind `redlatch brain bench`. It measures the brain's answers and speed on the history of any clone.
+//!
+//! A *task* is a past commit: its subject line is the question, and the source files that it modified are the right
+//! answer. *Baselines*, such as ripgrep, get the same questions for comparison. A *gate* is a target for one measure.
 //!
 //! ```text
 //!   history ─▶ tasks ─┬─▶ quality: the parent's snapshot answers ─▶ Run ─▶ Report: rows, gates
@@ -35,11 +38,11 @@ use crate::snapshot::Snapshot;
 pub struct Bench<'a> {
     /// The clone.
     pub repository: &'a Repository,
-    /// The newest commit that counts.
+    /// The newest commit that the benchmark looks at.
     pub head: ObjectId,
     /// Reads the files.
     pub extractor: &'a dyn Extractor,
-    /// Is told how many of how many steps are done.
+    /// Is called with the number of finished steps and the total number of steps.
     pub progress: &'a dyn Fn(usize, usize),
 }
 
@@ -48,7 +51,7 @@ pub struct Bench<'a> {
 pub struct Digests {
     /// The number of commits that were ingested both ways.
     pub commits: usize,
-    /// The commits with two different digests.
+    /// The commits for which the two ingests gave snapshots with different digests.
     pub different: Vec<String>,
 }
 
@@ -68,13 +71,13 @@ impl Bench<'_> {
     /// Ingests each of the newest `count` commits twice: from the snapshot of the commit before, and from nothing.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the head has no parent, and as [`ingest`].
+    /// [`Error::Invalid`] if the head has no parent, and any error of [`ingest`].
     pub fn digests(&self, count: usize) -> Result<Digests, Error> {
-        let most = format!("--max-count={}", count.saturating_add(1));
+        let max_count = format!("--max-count={}", count.saturating_add(1));
         let list =
-            self.repository.run(&["rev-list", "--date-order", "--reverse", &most, &self.head.to_string()], &[])?;
+            self.repository.run(&["rev-list", "--date-order", "--reverse", &max_count, &self.head.to_string()], &[])?;
         let commits: Vec<ObjectId> = list.split(|it| *it == b'\n').filter_map(ObjectId::parse).collect();
-        let Some((first, later)) = commits.split_first().filter(|it| !it.1.is_empty()) else {
+        let Some((first, later)) = commits.split_first().filter(|(_, later)| !later.is_empty()) else {
             return Err(Error::Invalid("the clone has only one commit: fetch more of its history".to_owned()));
         };
         let paths = Paths::all();
@@ -83,7 +86,8 @@ impl Bench<'_> {
         for (done, commit) in later.iter().enumerate() {
             (self.progress)(done, later.len());
             snapshot = self.ingest(*commit, &paths, Some(&snapshot))?.0;
-            if snapshot.digest() != self.ingest(*commit, &paths, None)?.0.digest() {
+            let (from_nothing, _) = self.ingest(*commit, &paths, None)?;
+            if snapshot.digest() != from_nothing.digest() {
                 different.push(commit.to_string());
             }
         }

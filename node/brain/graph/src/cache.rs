@@ -1,7 +1,10 @@
 //! Keeps the latest snapshots of a clone in a folder, for programs that answer one question and end.
 //!
-//! A file is named `GENERATION-COMMIT`. Nothing is synced: a damaged snapshot fails its digests, and is built again.
-//! One more file has the latest snapshot of a work tree, so edits displace no commit and count as no generation.
+//! Each snapshot of a commit is a file named `GENERATION-COMMIT`, where the *generation* counts the ingests. No file is
+//! synced to disk, because a damaged snapshot fails the check of its digests, and is then built again.
+//!
+//! The latest snapshot of a work tree has a separate file. So uncommitted edits neither push the snapshot of a commit
+//! out of the cache, nor raise the generation.
 
 use std::fs;
 use std::io::{self, Write};
@@ -14,7 +17,9 @@ use crate::snapshot::Snapshot;
 
 /// Enough for a few branches.
 const SNAPSHOTS_KEPT: usize = 4;
+/// The file to which a snapshot is written before it is renamed.
 const PARTIAL: &str = "partial";
+/// The file with the snapshot of a work tree.
 const UNCOMMITTED: &str = "uncommitted";
 
 /// The snapshot of a commit.
@@ -23,7 +28,7 @@ pub struct Cached {
     pub snapshot: Snapshot,
     /// The number of ingests up to this one.
     pub generation: u64,
-    /// Why the snapshot is only in memory, for example because the disk is full.
+    /// The error that kept the snapshot from being saved, such as a full disk. The snapshot is then only in memory.
     pub unsaved: Option<io::Error>,
 }
 
@@ -40,10 +45,11 @@ impl Cache {
 
     /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
     pub fn get(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
+        // There is an overlay if the plan is for the temporary commit of a work tree.
         if let Some(overlay) = repository.overlay(plan.commit) {
             let base = overlay.base.map(|commit| self.get(repository, &Plan { commit, ..*plan })).transpose()?;
             let stored = open_current(&self.folder.join(UNCOMMITTED), repository, plan);
-            return match self.on_top(base, stored, repository, plan) {
+            return match self.work_tree_snapshot(base, stored, repository, plan) {
                 Err(Error::Corrupt) => self.rebuild(repository, plan),
                 other => other,
             };
@@ -69,15 +75,16 @@ impl Cache {
     pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
         if let Some(overlay) = repository.overlay(plan.commit) {
             let base = overlay.base.map(|commit| self.rebuild(repository, &Plan { commit, ..*plan })).transpose()?;
-            return self.on_top(base, None, repository, plan);
+            return self.work_tree_snapshot(base, None, repository, plan);
         }
         let lock = self.lock();
         let (snapshot, _) = ingest(repository, &Plan { previous: None, ..*plan })?;
         self.publish(snapshot, &lock)
     }
 
-    /// The snapshot of a work tree. `base` is that of its `HEAD`.
-    fn on_top(
+    /// The snapshot of a work tree. Returns `stored` if it is given. Otherwise builds the snapshot from `base`, which
+    /// is the snapshot of `HEAD`, and tries to save it.
+    fn work_tree_snapshot(
         &self,
         base: Option<Cached>,
         stored: Option<Snapshot>,
@@ -118,6 +125,8 @@ impl Cache {
         Ok(lock)
     }
 
+    /// Saves a commit's snapshot as the next generation, and removes the oldest snapshots. If the lock could not be
+    /// taken or saving fails, the snapshot is still returned, with the error in `unsaved`.
     fn publish(&self, snapshot: Snapshot, lock: &io::Result<fs::File>) -> Result<Cached, Error> {
         let older = self.list();
         let generation = older.first().map_or(1, |(latest, ..)| latest.saturating_add(1));
@@ -142,7 +151,8 @@ impl Cache {
     }
 }
 
-/// The snapshot in a file, if it is the one that `plan` would build.
+/// Opens the snapshot in a file, if it is the one that `plan` would build. A snapshot with a shallow history is
+/// outdated once the clone has its full history.
 fn open_current(path: &Path, repository: &Repository, plan: &Plan<'_>) -> Option<Snapshot> {
     let snapshot = Snapshot::open(path).ok()?;
     let is_current = snapshot.commit() == plan.commit

@@ -1,5 +1,9 @@
 //! Fits the thresholds of `seek` to a repository's history, and measures how often each verdict was right.
 //!
+//! A *verdict* (`act`, `verify` or `abstain`) says how far to trust an answer. To calibrate the verdicts, an ingest
+//! picks one recent commit as the *base*, and replays older commits on its snapshot. Each such *task* asks `seek` with
+//! the commit's subject line. It is a *hit* if the commit modified one of the five best files.
+//!
 //! ```text
 //!   latest commits ─▶ base commit ─▶ its snapshot ─▶ replay of earlier subjects ─▶ thresholds, hit rates
 //! ```
@@ -13,38 +17,44 @@ use redlatch_brain_model::{HitRate, Verdict};
 
 use crate::git::ObjectId;
 
-/// The base is the lowest id among this many commits, so it changes about once in 32 commits.
+/// The base is the commit with the lowest id among this many of the latest, so it changes about once in 32 commits.
 const BASE_WINDOW: usize = 64;
+/// With fewer tasks, nothing is measured.
 const TASKS_MIN: usize = 50;
-/// Fewer answers give no percentage.
+/// The hit rate of a verdict has a percentage only if at least this many tasks got that verdict.
 const ANSWERS_MIN: u32 = 10;
-/// With fewer commits, the lack of a similar one says little against a question.
+/// A history with fewer commits is short. There, a question may well be about the repository even if no commit
+/// resembles it.
 pub(crate) const SHORT_HISTORY: usize = 100;
-/// The thresholds aim at these shares of a repository's own tasks.
+/// The threshold of support is fitted so that about this share of a repository's own tasks gets `abstain`.
 const ABSTAINED_PERCENT: usize = 5;
+/// The threshold of confidence is fitted so that less than this share of the `act` verdicts is wrong.
 const WRONG_ACTS_PERCENT: usize = 2;
-/// Subjects in a uniform style support each other. Without the upper end, they would shut out plain questions.
+/// The range for the threshold of support. Subjects in a uniform style resemble each other, so they all get a high
+/// support. Without the upper end, the threshold would rise so far that plainly worded questions got `abstain`.
 const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
-/// A few wrong answers decide this threshold, so chance must not move it far.
+/// The range for the threshold of confidence. It is narrow, because the fit depends on only a few wrong answers, and
+/// chance must not move the threshold far.
 const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
 
-/// What the verdict depends on. `i64::MIN` and `i64::MAX` encode rules that no threshold overrides.
+/// What the verdict for a question depends on. The log odds are in thousandths. Where a fixed rule decides, they are
+/// `i64::MIN` or `i64::MAX`, which fail or pass every threshold.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Odds {
     /// The log odds that the question is about this repository.
     pub(crate) support: i64,
     /// The log odds that one of the best files is right.
     pub(crate) confidence: i64,
-    /// Only the first file defines a name of the question, and every word is known.
+    /// Whether only the best file defines a name in the question, and every word of the question occurs in some file.
     pub(crate) is_unique: bool,
 }
 
-/// The least odds for an answer, and for `act`.
+/// The lowest support that gets an answer instead of `abstain`, and the lowest confidence that gets `act`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Thresholds {
     #[n(0)]
     support: i64,
-    /// Without a measurement, only a unique name gives `act`.
+    /// `None` if nothing was measured. Then `Odds::is_unique` alone decides whether the verdict is `act`.
     #[n(1)]
     confidence: Option<i64>,
 }
@@ -52,18 +62,18 @@ pub(crate) struct Thresholds {
 impl Thresholds {
     const UNMEASURED: Thresholds = Thresholds { support: -1_200, confidence: None };
 
-    /// Fits the thresholds to earlier tasks. Each comes with whether one of its best files was right.
+    /// Fits the thresholds to earlier tasks. Each trial has the odds of one task, and whether the task was a hit.
     fn fit(trials: &[(Odds, bool)]) -> Thresholds {
         let mut supports: Vec<i64> = trials.iter().map(|(odds, _)| odds.support).collect();
         supports.sort_unstable();
         let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
         let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
-        let with = |confidence| Thresholds { support, confidence: Some(confidence) };
+        let with_confidence = |confidence| Thresholds { support, confidence: Some(confidence) };
         let is_reliable = |thresholds: &Thresholds| {
             let acts = trials.iter().filter(|(odds, _)| thresholds.verdict(*odds) == Verdict::Act);
             100 * acts.clone().filter(|(_, is_hit)| !is_hit).count() < WRONG_ACTS_PERCENT * acts.count()
         };
-        CONFIDENCE.step_by(100).map(with).find(is_reliable).unwrap_or(with(*CONFIDENCE.end()))
+        CONFIDENCE.step_by(100).map(with_confidence).find(is_reliable).unwrap_or(with_confidence(*CONFIDENCE.end()))
     }
 
     pub(crate) fn verdict(&self, odds: Odds) -> Verdict {
@@ -80,16 +90,18 @@ impl Thresholds {
 /// What the history says about the verdicts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Calibration {
+    /// Not measured, because the history has too few tasks.
     #[default]
     #[n(0)]
     ShortHistory,
+    /// Not measured, because the clone lacks the earlier contents of files.
     #[n(1)]
     MissingFiles,
     #[n(2)]
     Measured(#[n(0)] Measurement),
 }
 
-/// The fitted thresholds. Each verdict has the number of its answers, and of the hits among them.
+/// The fitted thresholds, and a pair for each verdict: how many tasks got the verdict, and how many of those were hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Measurement {
     #[n(0)]
@@ -103,7 +115,8 @@ pub(crate) struct Measurement {
 }
 
 impl Calibration {
-    /// How many of the latest `changes` are candidates for the base commit. 0 if the history is too short.
+    /// How many of the latest commits are candidates for the base, given the number of small commits in the history,
+    /// `changes`. Returns 0 if the history is too short.
     pub(crate) fn window(changes: usize) -> usize {
         changes.saturating_sub(SHORT_HISTORY + TASKS_MIN).div_ceil(4).min(BASE_WINDOW)
     }
@@ -161,7 +174,7 @@ impl Measurement {
 pub(crate) struct Base {
     #[n(0)]
     pub(crate) commit: ObjectId,
-    /// In a shallow clone, the number of commits from this one to the oldest.
+    /// In a shallow clone, the number of commits from the base to the oldest commit. `None` in a complete clone.
     #[n(1)]
     pub(crate) depth: Option<usize>,
 }

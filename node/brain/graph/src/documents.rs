@@ -1,4 +1,7 @@
-//! Document truth: whether the paths, symbols and links that documents cite are still what they were.
+//! Answers `redlatch brain documents`: checks whether the *citations* in Markdown documents are still valid. A citation
+//! is a link, a path or a symbol. The report is called the `Truth`.
+//!
+//! A citation is *fresh* if its target exists, and has not changed since the document last changed.
 //!
 //! ```text
 //!   citation ─▶ today's snapshot ─┬─ one file ──▶ as at the document's last change? ─▶ fresh, changed
@@ -21,14 +24,15 @@ use crate::kinds::{self, Role};
 use crate::snapshot::FileId;
 use crate::view::{View, bounded, check_question, counted};
 
-/// Documents and folders with these names cite the past on purpose.
+/// Documents and folders with these names are skipped by default, because they cite the past on purpose.
 const CHRONICLES: [&str; 7] = ["changelog", "changelogs", "changes", "history", "news", "releases", "release-notes"];
 
 impl View<'_> {
     /// Checks what Markdown documents cite. Changelogs are checked only if the request names them.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the path has no Markdown document, and if the snapshot or git cannot be read.
+    /// [`Error::Invalid`] if there is no Markdown document at the path. Other errors if the snapshot or git cannot be
+    /// read.
     pub fn documents(&self, request: &Documents) -> Result<Answer, Error> {
         let limit = bounded("limit", request.limit, 100, 10_000)?;
         let chosen = self.chosen_documents(request.path.as_deref())?;
@@ -78,28 +82,31 @@ impl View<'_> {
         Ok(Answer { truth: Some(truth), ..answer })
     }
 
+    /// The Markdown documents at or below `path`, or in the whole repository. A changelog is left out, unless its name
+    /// is part of `path`.
     fn chosen_documents(&self, path: Option<&str>) -> Result<Vec<FileId>, Error> {
         if let Some(path) = path {
             check_question(path)?;
         }
-        let top = kinds::join("", path.unwrap_or_default());
+        let requested = kinds::join("", path.unwrap_or_default());
         let is_chosen = |id: &FileId| {
             let file = &self.snapshot.files()[*id];
-            let below = top.as_ref().and_then(|top| {
+            let relative_path = requested.as_ref().and_then(|requested| {
                 file.path
-                    .strip_prefix(top.as_str())
-                    .filter(|rest| top.is_empty() || rest.is_empty() || rest.starts_with('/'))
+                    .strip_prefix(requested.as_str())
+                    .filter(|rest| requested.is_empty() || rest.is_empty() || rest.starts_with('/'))
             });
             let is_chronicle =
                 |rest: &str| rest.split('/').any(|it| CHRONICLES.contains(&kinds::stem(it).to_lowercase().as_str()));
             file.role == Role::Document
                 && file.outcome.is_read()
                 && check::is_markdown(&file.path)
-                && below.is_some_and(|it| !is_chronicle(it))
+                && relative_path.is_some_and(|it| !is_chronicle(it))
         };
         let chosen: Vec<FileId> = (0..self.snapshot.files().len()).filter(is_chosen).collect();
-        // A named document of another format cites nothing that the brain can check.
-        let is_file = top.is_some_and(|it| self.snapshot.find(&it).is_some());
+        // If the path is a file of another format, that is no error. The file just cites nothing that the brain can
+        // check.
+        let is_file = requested.is_some_and(|it| self.snapshot.find(&it).is_some());
         match path {
             Some(path) if chosen.is_empty() && !is_file => {
                 Err(Error::Invalid(format!("the repository has no Markdown document at {path}: check the path")))

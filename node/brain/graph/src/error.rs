@@ -20,7 +20,8 @@ pub enum Error {
     /// The request is malformed, or over a limit.
     #[error("{0}")]
     Invalid(String),
-    /// An anchor names nothing in the snapshot, or several things.
+    /// An anchor (a place in the code, such as `PATH` or `PATH:SYMBOL`) matches nothing in the snapshot, or is
+    /// ambiguous.
     #[error("{0}")]
     NoAnchor(String),
     /// Git has failed.
@@ -39,7 +40,7 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
-    /// A snapshot does not match its digests, or has another format.
+    /// A snapshot does not match its digests, or is in the format of another version.
     #[error("the brain's snapshot is damaged, or another version has written it")]
     Corrupt,
     /// The caller has cancelled the ingest.
@@ -58,7 +59,7 @@ impl Error {
         matches!(self, NoRepository { .. } | NoCommit(_) | Invalid(_) | NoAnchor(_))
     }
 
-    /// What the caller can do.
+    /// Advice on what the user can do about the error, if there is any.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::NoRepository { .. } => Some("run this in a clone, or name one with --repo"),

@@ -1,4 +1,6 @@
-//! Reads git objects with plumbing commands. Nothing of the repository runs, and nothing is fetched.
+//! The brain's access to a git repository. Ingests and queries read commits, trees and blobs through `Repository`.
+//!
+//! It uses git's plumbing commands. It runs no hook or other code from the repository, and fetches nothing.
 
 use std::ffi::OsStr;
 use std::fmt::{self, Write as _};
@@ -14,22 +16,25 @@ use tempfile::TempDir;
 
 use crate::error::Error;
 
-/// Variables by which a calling git hook would choose another repository or configuration.
+/// Environment variables that are removed before git starts. If a git hook runs the brain, they would point git to
+/// another repository or configuration.
 const FOREIGN_VARIABLES: [&str; 5] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_CONFIG"];
 
 const HEADS: [&str; 7] =
     ["HEAD", "FETCH_HEAD", "ORIG_HEAD", "MERGE_HEAD", "REBASE_HEAD", "REVERT_HEAD", "CHERRY_PICK_HEAD"];
 
-/// Whether `spec` is a revision in every repository, such as `HEAD^`.
+/// Whether `spec` is based on one of git's fixed names, as `HEAD^` is. Such a text means a revision in every
+/// repository.
 pub(crate) fn is_head(spec: &str) -> bool {
     spec.split(['~', '^', '@']).next().is_some_and(|it| HEADS.contains(&it))
 }
 
-/// The temporary commit of a work tree, and the folder with its objects.
+/// The uncommitted changes of a work tree, as a temporary commit. Its objects are in a temporary folder, so that the
+/// repository stays unchanged. It is unrelated to the overlay of a check.
 pub(crate) struct Overlay {
     pub(crate) folder: TempDir,
     pub(crate) commit: ObjectId,
-    /// `HEAD`, unless the branch has no commit yet.
+    /// The commit of `HEAD`. `None` if the branch has no commit yet.
     pub(crate) base: Option<ObjectId>,
     /// The files that differ from `base`.
     pub(crate) paths: Vec<String>,
@@ -92,7 +97,8 @@ pub(crate) struct Entry {
     pub(crate) blob: ObjectId,
 }
 
-/// A path that differs between two trees.
+/// A path that differs between two trees, with its blob in each. `old` is `None` for an added file, and `new` is `None`
+/// for a deleted file.
 pub(crate) struct Difference {
     pub(crate) path: String,
     pub(crate) old: Option<ObjectId>,
@@ -115,12 +121,13 @@ pub struct Repository {
     common_dir: PathBuf,
     work_tree: Option<PathBuf>,
     is_shallow: bool,
+    /// The git process that reads blobs. It starts on first use.
     reader: Mutex<Option<BlobReader>>,
     pub(crate) overlay: Option<Overlay>,
 }
 
 impl Repository {
-    /// Opens the repository that has the folder `path`.
+    /// Opens the repository that contains the folder `path`.
     pub fn open(path: &Path) -> Result<Repository, Error> {
         let output = command()
             .arg("-C")
@@ -129,7 +136,7 @@ impl Repository {
             .args(["--is-shallow-repository", "--show-toplevel"])
             .output()
             .map_err(Error::io("start git"))?;
-        // In a bare repository, git fails at the last option.
+        // The exit status is ignored: in a bare repository, git prints three lines and then fails at `--show-toplevel`.
         let mut lines = output.stdout.split(|it| *it == b'\n').filter(|it| !it.is_empty());
         let mut next = || lines.next().map(|it| PathBuf::from(OsStr::from_bytes(it)));
         match (next(), next(), next()) {
@@ -191,7 +198,8 @@ impl Repository {
         self.overlay.as_ref().filter(|it| it.commit == commit)
     }
 
-    /// The commit that answers name in place of `commit`. Before the first commit it has only zeros.
+    /// The commit id to show in an answer. This is `commit` itself, unless that is the temporary commit of a work tree.
+    /// Then it is the id of `HEAD`, or all zeros if the branch has no commit yet.
     pub fn committed(&self, commit: ObjectId) -> ObjectId {
         self.overlay(commit).map_or(commit, |it| it.base.unwrap_or(ObjectId { bytes: [0; 32], ..commit }))
     }
@@ -225,17 +233,19 @@ impl Repository {
             Some(reader) => reader,
             None => BlobReader::start(self.git()).map_err(Error::io("start git"))?,
         };
-        let read = reader.read(blob).map_err(Error::io("read a file from git"))?;
-        // Ending git is quicker than skipping a large blob.
-        if matches!(read, Blob::Bytes(_)) {
+        let content = reader.read(blob).map_err(Error::io("read a file from git"))?;
+        // Keep the reader only after a complete read. Ending git is quicker than skipping a blob that is too large, and
+        // after a missing blob git may have ended by itself.
+        if matches!(content, Blob::Bytes(_)) {
             *slot = Some(reader);
         }
-        Ok(read)
+        Ok(content)
     }
 
     /// All entries of a commit, sorted by path.
     pub(crate) fn entries(&self, commit: ObjectId) -> Result<Vec<Entry>, Error> {
         let output = self.run(&["ls-tree", "-r", "-z", "--full-tree", &commit.to_string()], &[])?;
+        // A record is `MODE TYPE ID`, a tab, and the path.
         let entry = |record: &[u8]| {
             let (head, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
             let mut words = head.split(|it| *it == b' ');
@@ -271,13 +281,14 @@ impl Repository {
         let mut records = output.split(|it| *it == 0).filter(|it| !it.is_empty());
         while let Some(record) = records.next() {
             // Git prints the commit's id, and then `:MODE MODE OLD NEW STATUS` and a path for each difference.
-            let (Some(head), Some(commit)) = (record.strip_prefix(b":"), all.last_mut()) else {
+            let (Some(head), Some(current_pair)) = (record.strip_prefix(b":"), all.last_mut()) else {
+                // This record is a commit's id, so the differences of the next pair begin.
                 all.push(Vec::new());
                 continue;
             };
             let mut ids = head.split(|it| *it == b' ').skip(2);
             let mut id = || ids.next().and_then(ObjectId::parse).filter(|it| it.bytes != [0; 32]);
-            commit.push(Difference { old: id(), new: id(), path: path_text(records.next().unwrap_or_default()) });
+            current_pair.push(Difference { old: id(), new: id(), path: path_text(records.next().unwrap_or_default()) });
         }
         if all.len() != pairs.len() {
             let cause = format!("it has compared {} of {} commits", all.len(), pairs.len());
@@ -299,7 +310,7 @@ pub(crate) fn output_of(mut git: Command, arguments: &[&str], input: &[u8]) -> R
     let stdin = child.stdin.take().filter(|_| !input.is_empty());
     let output = std::thread::scope(|scope| {
         if let Some(mut stdin) = stdin {
-            // If git stops reading, its exit code says why.
+            // A failed write is ignored: if git stops reading, its exit code says why.
             scope.spawn(move || stdin.write_all(input));
         }
         child.wait_with_output()
@@ -332,7 +343,8 @@ fn first_line(stderr: &[u8]) -> String {
     text.lines().next().unwrap_or_default().trim_start_matches("fatal: ").to_owned()
 }
 
-/// Writes each byte that is not UTF-8 as `\xNN`. Different paths give different texts.
+/// Converts a path to text, and writes each byte that is not UTF-8 as `\xNN`. A literal `\x` in the path is escaped
+/// too, so different paths always give different texts.
 pub fn path_text(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -367,7 +379,8 @@ impl BlobReader {
         self.input.write_all(format!("{blob}\n").as_bytes())?;
         let mut header = String::new();
         self.output.read_line(&mut header)?;
-        // Git says "missing", or ends without a word if it may not fetch the blob of a partial clone.
+        // For a missing blob, git prints "missing". In a partial clone it exits silently instead, because it may not
+        // fetch.
         let Some(size) = header.trim_end().split_once(" blob ").and_then(|(_, size)| size.parse::<usize>().ok()) else {
             return Ok(Blob::Missing);
         };

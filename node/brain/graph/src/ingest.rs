@@ -1,4 +1,9 @@
-//! Builds the snapshot of a commit.
+//! An *ingest* builds the snapshot of a commit: the index of its files, words, references and history that queries
+//! read.
+//!
+//! The *extractor* parses each file, with a *provider* (a parser) for its format. The snapshot is made of *pages*, and
+//! its word index is split into *segments* that each cover some of the files. Unchanged pages are copied from the
+//! previous snapshot.
 //!
 //! ```text
 //!   tree ─▶ changed blobs ─▶ extractor ─▶ content ─┬─▶ changed segments of the word index ─┐
@@ -49,7 +54,8 @@ impl Paths {
         Paths::new(vec!["**".to_owned()], |_| true)
     }
 
-    /// The paths that `permits` accepts. Equal patterns must come with equal functions. No pattern permits nothing.
+    /// The paths that `permits` accepts. Snapshots identify this selection by `patterns` alone, so equal patterns must
+    /// come with equal functions. If `patterns` is empty, no path is permitted.
     pub fn new(patterns: Vec<String>, permits: impl Fn(&str) -> bool + Send + Sync + 'static) -> Paths {
         Paths { patterns, permits: Arc::new(permits) }
     }
@@ -68,9 +74,9 @@ impl Paths {
 /// How many of the changed files an ingest has read.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Files that are read.
+    /// The number of files read so far.
     pub done: usize,
-    /// Files to read.
+    /// The number of files to read in all.
     pub total: usize,
 }
 
@@ -118,10 +124,12 @@ pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Tim
         return Ok((snapshot, timing));
     };
     let began = Instant::now();
-    // The caller can still cancel, but its count of files does not start again.
+    // The calibration needs a second snapshot, of the base commit. While that is built, keep reporting the finished
+    // count of files, so that the caller can still cancel but does not see its progress start again.
     let progress = |_| (plan.progress)(Progress { done: timing.parsed, total: timing.parsed });
-    let earlier = Plan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
-    let calibration = replay::calibrate(repository, &build(repository, &earlier)?.0)?;
+    let base_plan = Plan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
+    let calibration = replay::calibrate(repository, &build(repository, &base_plan)?.0)?;
+    // Store the calibration by replacing the first page.
     let mut pages: Vec<_> = (0..snapshot.pages.count()).map(|it| snapshot.pages.copy(it)).collect::<Result<_, _>>()?;
     pages[0] = Page::of(&Head { calibration, ..snapshot.head });
     timing.history += began.elapsed();
@@ -152,7 +160,8 @@ fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing),
     let index = index(&files, &contents, &is_new, plan.previous)?;
 
     let resolving = Instant::now();
-    // Other files' links come from these pages, and would hide their damage.
+    // Verify the reused pages. The links are computed from them, so damage would otherwise get into new pages with
+    // valid digests.
     for (page, &is_new) in file_pages.iter().zip(&is_new) {
         if !is_new {
             page.verify()?;
@@ -183,6 +192,7 @@ fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing),
     Ok((snapshot, Timing { files, history, references, parsed }))
 }
 
+/// For each extension, one example path and the name of the provider that reads it.
 fn providers(entries: &[Entry], extractor: &dyn Extractor) -> Vec<(String, String)> {
     let mut samples = BTreeMap::new();
     for entry in entries {
@@ -197,7 +207,7 @@ fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>,
         return Ok(None);
     };
     let file = &previous.files()[id];
-    // A parser that has timed out may have met a busy machine.
+    // A file that failed is read again, because its parser may have timed out only because the machine was busy.
     if file.blob != entry.blob || entry.mode != Mode::File || file.outcome == Outcome::Failed {
         return Ok(None);
     }
@@ -206,7 +216,7 @@ fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>,
     Ok(is_same.then(|| (file.clone(), page)))
 }
 
-/// Files with their pages, and for each whether it was read now.
+/// Three lists in the same order: the files, their pages, and whether each file was read anew instead of reused.
 type Files<'a> = (Vec<File>, Vec<Page<'a>>, Vec<bool>);
 
 fn read_files<'a>(repository: &Repository, plan: &Plan<'a>, entries: &[Entry]) -> Result<Files<'a>, Error> {
@@ -236,7 +246,8 @@ fn index<'a>(
     let segments = snapshot::segments(files);
     let pages = in_parallel(segments.len(), |segment, splitter| {
         let members = &segments[segment];
-        // Every file that is not new was in this segment before.
+        // A reused file was in this segment before. So the segment is unchanged if it has no new file and the same
+        // size.
         match previous.filter(|it| it.segments[segment].len() == members.len() && members.iter().all(|id| !is_new[*id]))
         {
             Some(previous) => {

@@ -1,8 +1,9 @@
-//! What a path says about its file.
+//! Classifies a file by its path: its language, and its *role*, such as code, test or document. Ingests and queries
+//! also use the helpers here to split and join paths. All paths start at the top of the repository.
 
 use minicbor::{Decode, Encode};
 
-/// Languages whose files can use each other's names.
+/// A language that the brain parses. Languages whose files can use each other's names share one variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Language {
     /// Rust.
@@ -67,7 +68,7 @@ pub enum Role {
     Generated,
 }
 
-/// The language of a source file of which the brain reads only the words.
+/// The name of a source file's language, if the brain has no parser for it and so indexes only the file's words.
 pub fn unparsed_language(path: &str) -> Option<&'static str> {
     Some(match extension(path).as_str() {
         "clj" | "cljs" | "cljc" => "Clojure",
@@ -102,7 +103,7 @@ const TEST_FOLDERS: [&str; 6] = ["test", "tests", "__tests__", "spec", "testdata
 const TEST_ENDINGS: [&str; 9] = ["_test", "-test", "_unittest", "_tests", ".test", ".spec", "Test", "Tests", "_spec"];
 
 impl Role {
-    /// The role of a path. `reason` is that of the file's extraction.
+    /// The role of a file. `reason` is the reason in its extraction, which reveals a generated or minified file.
     pub(crate) fn of(path: &str, reason: &str) -> Role {
         let has_folder = |names: &[&str]| folder(path).split('/').any(|it| names.contains(&it));
         let extension = extension(path);
@@ -148,7 +149,7 @@ pub(crate) fn stem(path: &str) -> &str {
     name.rsplit_once('.').map_or(name, |(stem, _)| stem)
 }
 
-/// The stem without the mark of a test: `app` for `test_app.py`, `app_test.go` and `app.c`.
+/// The stem without the prefix or suffix of a test: `app` for `test_app.py`, `app_test.go` and `app.c`.
 pub(crate) fn tested_stem(path: &str) -> &str {
     let stem = stem(path);
     let without_ending = TEST_ENDINGS.iter().find_map(|it| stem.strip_suffix(it));

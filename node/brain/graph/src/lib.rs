@@ -6,8 +6,11 @@
 //!               Extractor     Cache
 //! ```
 //!
+//! A *snapshot* is the index of one commit, and an *ingest* builds it. The caller supplies an `Extractor`, which parses
+//! each file with the *provider* (the parser) for its format.
+//!
 //! A snapshot depends only on a commit, its latest ancestors, the permitted paths and the providers' versions. This crate
-//! must not link a parser, know an organism, or write to a repository. No answer depends on a clock.
+//! must not link a parser, know about an organism, or write to a repository. No answer depends on a clock.
 
 #![forbid(unsafe_code)]
 

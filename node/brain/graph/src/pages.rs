@@ -1,4 +1,5 @@
-//! The file of a snapshot: pages that a query reads one by one, each checked by its digest.
+//! The file format of a snapshot. The file consists of *pages*: byte strings of any length, each with its own digest.
+//! A query reads and verifies only the pages that it needs. The module `snapshot` defines what each page holds.
 //!
 //! ```text
 //!   magic │ count │ digest of the directory │ directory: length and digest of each page │ pages
@@ -15,7 +16,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::error::Error;
 
-/// Change the number with any rule that changes a snapshot. Old snapshots are then built again.
+/// The first bytes of the file, with the version of the format. Raise the version whenever a change to the code changes
+/// the content of snapshots. Older snapshots are then rejected and built again.
 const MAGIC: &[u8; 16] = b"redlatch-brain-3";
 const HEADER_BYTES: usize = MAGIC.len() + 8 + 32;
 const ENTRY_BYTES: usize = 8 + 32;
@@ -68,6 +70,7 @@ impl Source {
 pub(crate) struct Pages {
     source: Source,
     digest: Digest,
+    /// The byte range and the digest of each page.
     directory: Vec<(Range<usize>, Digest)>,
     length: usize,
 }
@@ -101,8 +104,9 @@ impl Pages {
         Pages::load(usize::try_from(length).map_err(|_| Error::Corrupt)?, Source::File(file))
     }
 
+    /// Reads and verifies the header and the directory. The pages themselves are verified when they are read.
     fn load(length: usize, source: Source) -> Result<Pages, Error> {
-        // The end of a range, which must lie within the snapshot.
+        // Computes the end of a range, and fails if it lies outside the snapshot.
         let end_of =
             |start: usize, bytes: usize| start.checked_add(bytes).filter(|it| *it <= length).ok_or(Error::Corrupt);
         let header = source.read(0..end_of(0, HEADER_BYTES)?)?;
@@ -135,7 +139,8 @@ impl Pages {
         self.source.read(0..self.length)
     }
 
-    /// A page for another snapshot. It keeps its digest, so damage still shows there.
+    /// Returns a page without verifying it, for use in another snapshot. The page keeps its stored digest, so any
+    /// damage is still detected when it is read there.
     pub(crate) fn copy(&self, index: usize) -> Result<Page<'_>, Error> {
         let (range, digest) = self.directory.get(index).ok_or(Error::Corrupt)?;
         Ok(Page { bytes: self.source.read(range.clone())?, digest: *digest })

@@ -1,4 +1,8 @@
-//! Ranks files for the words of a question. Each signal gives a file 0 to [`ONE`], and the weights mix the signals.
+//! Ranks a snapshot's files for the words of a question. `seek`, the calibration and the benchmark use this ranking.
+//!
+//! The words are reduced to *terms*, their normalized parts. A *signal* is one kind of evidence for a file, such as
+//! BM25 (the usual score of a text search), or past commits whose *subject* line has the same terms. Each signal gives
+//! a file a fixed-point number from 0 to [`ONE`], and the file's score is a weighted sum of the signals.
 
 mod odds;
 mod sentences;
@@ -16,13 +20,13 @@ use crate::words;
 pub(crate) const ONE: u64 = 1_000;
 /// The verdict looks at this many files, and `north` lists them.
 pub(crate) const BEST_FILES: u32 = 5;
-/// Later terms of a long question do not count.
+/// Only this many terms of a long question are used.
 const TERMS_MAX: usize = 64;
-/// A commit counts half after this many later ones.
+/// A commit has half its weight once this many later commits follow it.
 const HALF_LIFE: u64 = 200;
-/// How many of the best files pass a part of their score to their neighbours.
+/// For how many of the best files the linked files get the signal `neighbour`.
 const SEEDS: usize = 3;
-/// Words of questions that say nothing about the place.
+/// Words that are left out of a question, because they do not help to find a file.
 const STOP_WORDS: &str = "a about an and are as at be by can do does for from has have how if in into is it its of on or our should so \
     that the their there this to was we what when where which who why will with";
 
@@ -30,17 +34,19 @@ const STOP_WORDS: &str = "a about an and are as at be by can do does for from ha
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weights {
     pub(crate) seek: Signals,
-    /// What remains of the score of a test, a document, another file and a generated file.
+    /// The factors, in thousandths, for the score of a test, a document, a file of the role `Other`, and a generated
+    /// file.
     pub(crate) roles: [u64; 4],
 }
 
-/// What speaks for a file as the answer to a question.
+/// The evidence that a file answers a question. `Weights` uses the same struct for the weight of each signal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Signals {
     /// BM25 over text and path.
     pub(crate) words: u64,
     /// The share of the question that is in the file.
     pub(crate) coverage: u64,
+    /// The terms of the question that are in the file's path. Rare terms count more.
     pub(crate) path: u64,
     /// The share of the file's name that is in the question.
     pub(crate) file_name: u64,
@@ -74,7 +80,7 @@ impl Weights {
     };
     /// Words alone.
     pub const BM25: Weights = Weights { seek: Signals { words: 100, ..Signals::NONE }, roles: [ONE; 4] };
-    /// Common commits alone.
+    /// Only the commits that have changed two files together. This is the baseline for `impact`.
     pub const CO_CHANGE: Weights = Weights { seek: Signals::NONE, roles: [ONE; 4] };
 }
 
@@ -130,18 +136,19 @@ pub(crate) fn log2(number: u64) -> u64 {
     result * ONE / 1024
 }
 
-/// The inverse document frequency of BM25.
+/// BM25's inverse document frequency of a term that `having` of `all` files or commits contain.
 pub(crate) fn rarity(having: usize, all: usize) -> u64 {
     log2(ONE * (2 * all as u64 + 2) / (2 * having as u64 + 1))
 }
 
-/// BM25's weight of a count, with k1 = 1.2 and b = 0.75. `length` is relative to the average.
+/// BM25's weight of a count, with k1 = 1.2 and b = 0.75. `length` is the file's length relative to the average, which
+/// is `ONE`.
 fn saturated(count: u32, length: u64) -> u64 {
     let count = u64::from(count) * ONE;
     count * 2_200 / (count + 300 + 900 * length / ONE)
 }
 
-/// The weight of a commit after `age` later ones.
+/// The weight of a commit that `age` later commits follow. The newest commit has the weight `ONE`.
 pub(crate) fn recency(age: usize) -> u64 {
     ONE * HALF_LIFE / (HALF_LIFE + age as u64)
 }
@@ -189,8 +196,9 @@ pub(crate) struct Term {
 /// A word of a question that may be the name of a symbol.
 pub(crate) struct Name {
     pub(crate) text: String,
-    /// Whether it is surely a name: a compound, or the whole question.
+    /// Whether the word is surely meant as a name: it is a compound such as `open_file`, or the question's only word.
     pub(crate) is_certain: bool,
+    /// The files that define this name.
     pub(crate) definitions: Vec<FileId>,
 }
 
@@ -198,7 +206,7 @@ pub(crate) struct Name {
 pub(crate) struct Evidence {
     pub(crate) terms: Vec<Term>,
     pub(crate) names: Vec<Name>,
-    /// For each file.
+    /// The signals of every file, by `FileId`.
     pub(crate) signals: Vec<Signals>,
     /// The largest share of the question that is in the subject of one earlier commit.
     pub(crate) precedent: u64,
@@ -206,7 +214,8 @@ pub(crate) struct Evidence {
     pub(crate) commits: usize,
 }
 
-/// The distinct words of a question, without stop words and the numbers of issues.
+/// The distinct words of a question, without stop words and issue numbers such as `#12`. If that would leave no word,
+/// all words are kept.
 fn content_words(question: &str) -> Vec<&str> {
     let is_issue = |word: &str| word.bytes().all(|it| it.is_ascii_digit()) && question.contains(&format!("#{word}"));
     let is_stop_word = |word: &str| STOP_WORDS.split(' ').any(|it| it.eq_ignore_ascii_case(word));
@@ -230,7 +239,7 @@ impl Question {
         Ok(Question { terms: terms.take(TERMS_MAX).collect(), words: words.into_iter().map(str::to_owned).collect() })
     }
 
-    /// What the question needs from the word index.
+    /// The keys to look up in the word index for this question.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (Field, String)> {
         let fields = |term: &String| [Field::Text, Field::Path, Field::Names].map(|it| (it, term.clone()));
         self.terms.iter().flat_map(fields).chain(self.words.iter().map(|it| (Field::Defines, words::fold(it))))
@@ -243,7 +252,7 @@ impl Evidence {
         Ok(Evidence::new(snapshot.files(), snapshot.changes()?, &snapshot.lookup(question.keys())?, &question))
     }
 
-    /// `postings` must have each of [`Question::keys`].
+    /// Computes the signals of all files. `postings` must have an entry for each of [`Question::keys`].
     pub(crate) fn new(files: &[File], changes: &[Change], postings: &Postings, question: &Question) -> Evidence {
         let signals =
             activity_in(files, changes).into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
@@ -255,6 +264,7 @@ impl Evidence {
         evidence
     }
 
+    /// Sets the signals that come from the word index: `words`, `coverage`, `path`, `names` and `file_name`.
     fn add_terms(&mut self, files: &[File], postings: &Postings, terms: &[String]) {
         let average = files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
         let mut counts = vec![0_u32; files.len()];
@@ -275,13 +285,13 @@ impl Evidence {
                 self.signals[*file].words += weight * saturated(std::mem::take(&mut counts[*file]), length);
                 self.signals[*file].coverage += weight;
             }
-            let in_path = rarity(in_paths.len(), files.len());
+            let path_rarity = rarity(in_paths.len(), files.len());
             for (file, _) in in_paths {
-                self.signals[*file].path += in_path;
+                self.signals[*file].path += path_rarity;
             }
-            let in_name = rarity(in_names.len(), files.len());
+            let name_rarity = rarity(in_names.len(), files.len());
             for (file, count) in in_names {
-                self.signals[*file].names += in_name * saturated(*count, ONE);
+                self.signals[*file].names += name_rarity * saturated(*count, ONE);
             }
             self.terms.push(Term {
                 text: text.clone(),
@@ -299,6 +309,7 @@ impl Evidence {
         normalize(&mut self.signals, |it| &mut it.words);
         normalize(&mut self.signals, |it| &mut it.path);
         normalize(&mut self.signals, |it| &mut it.names);
+        // Only files whose path scores at least half as high as the best path get the signal `file_name`.
         for (file, signals) in files.iter().zip(&mut self.signals).filter(|(_, signals)| signals.path * 2 >= ONE) {
             let parts = words::terms(kinds::stem(&file.path));
             let asked = parts.iter().filter(|part| self.terms.iter().any(|it| it.text == **part)).count();
@@ -306,6 +317,7 @@ impl Evidence {
         }
     }
 
+    /// Sets the signal `defines`. A name counts less if many files define it, or if it may be an ordinary word.
     fn add_names(&mut self, postings: &Postings, words: &[String]) {
         for word in words {
             let is_certain = words::is_compound(word) || words.len() == 1;
@@ -320,7 +332,10 @@ impl Evidence {
         }
     }
 
+    /// Sets the signal `history`, and `precedent`. A commit raises the files that it changed. It counts more if its
+    /// subject has more of the question's terms, if it is recent, and if it changed few files.
     fn add_history(&mut self, changes: &[Change]) {
+        // For each term, the ages of the commits whose subject has it.
         let mut having = vec![Vec::new(); self.terms.len()];
         for (age, change) in changes.iter().enumerate() {
             let asked = change.terms.split(' ').filter_map(|term| self.terms.iter().position(|it| it.text == term));
@@ -328,6 +343,7 @@ impl Evidence {
                 having[term].push(age);
             }
         }
+        // For each commit, the summed rarity of the terms that its subject shares with the question.
         let mut shared = vec![0; changes.len()];
         let mut total = 1;
         for (term, ages) in self.terms.iter_mut().zip(&having) {
@@ -352,7 +368,8 @@ impl Evidence {
         normalize(&mut self.signals, |it| &mut it.history);
     }
 
-    /// The files that fit the question, best first.
+    /// The files that fit the question, best first, with their scores. It ranks twice: the best files of the first
+    /// ranking give the signal `neighbour` to their linked files.
     pub(crate) fn rank(&mut self, snapshot: &Snapshot, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
         for (seed, _) in self.order(snapshot, weights).into_iter().take(SEEDS) {
             for link in snapshot.dependencies(seed)?.into_iter().chain(snapshot.dependants(seed)?) {
@@ -366,6 +383,7 @@ impl Evidence {
     fn order(&self, snapshot: &Snapshot, weights: &Weights) -> Vec<(FileId, u32)> {
         let asks_for = |stems: &[&str]| self.terms.iter().any(|it| stems.contains(&it.text.as_str()));
         let [test, document, other, generated] = weights.roles;
+        // If the question asks for tests or documents, those keep their full score.
         let test = if asks_for(&["test"]) { ONE } else { test };
         let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) { ONE } else { document };
         let mut ranked = Vec::new();
@@ -383,6 +401,7 @@ impl Evidence {
     }
 }
 
+/// Drops the files with the score 0, and sorts the others by falling score, and then by path.
 pub(crate) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
     ranked.retain(|&(_, score)| score > 0);
     ranked.sort_unstable_by_key(|&(file, score)| (Reverse(score), file));

@@ -1,4 +1,5 @@
-//! Everything that the brain knows of one commit. A snapshot never changes.
+//! A *snapshot* is everything that the brain knows about one commit. An ingest builds it, queries read it, and it never
+//! changes. It is stored as a list of *pages*, in this order (the first column is the number of pages):
 //!
 //! | pages | hold |
 //! |---|---|
@@ -8,7 +9,9 @@
 //! | 1 for each file | its [`Content`] |
 //! | 1 for `LINK_GROUP` files | their references to each other |
 //!
-//! A file's path chooses its segment. So a commit that changes one file builds one segment again.
+//! The word index maps each *term*, a normalized word, to the files that have it. A hash of a file's path assigns the
+//! file to a *segment*, so a commit that changes one file rebuilds only one segment. Within a segment, a hash of the
+//! term selects the *bucket*, so a lookup reads one page of each segment.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -54,10 +57,12 @@ pub struct File {
     /// The number of its terms.
     #[n(4)]
     pub(crate) length: u32,
+    /// Its segment of the word index.
     #[n(5)]
     pub(crate) segment: usize,
 }
 
+/// The first page of a snapshot.
 #[derive(Encode, Decode)]
 pub(crate) struct Head {
     #[n(0)]
@@ -67,24 +72,26 @@ pub(crate) struct Head {
     pub(crate) patterns: Vec<String>,
     #[n(2)]
     pub(crate) is_shallow: bool,
-    /// One path for each extension, with its provider.
+    /// One example path for each extension, with the name and version of its *provider*, the parser that read it.
     #[n(3)]
     pub(crate) providers: Vec<(String, String)>,
     #[n(4)]
     pub(crate) files: Vec<File>,
-    /// Where the calibration was measured. `None` if the history is too short.
+    /// The commit at which the calibration was measured. `None` if the history is too short.
     #[n(5)]
     pub(crate) base: Option<Base>,
     #[n(6)]
     pub(crate) calibration: Calibration,
 }
 
-/// What a provider has read from a blob. The lists have one item a line, so an ingest reads them without copying.
+/// The page of one file: what its provider found in it. Each list is a string with one item on each line, so that an
+/// ingest can read it without copying.
 #[derive(Encode, Decode)]
 pub(crate) struct Content<'a> {
     #[b(0)]
     pub(crate) provider: &'a str,
-    /// Keys of the word index, each with a blank and its count.
+    /// The file's entries for the word index. Each line has a term behind the prefix of its field, a space, and a
+    /// count.
     #[b(1)]
     pub(crate) keys: &'a str,
     #[b(2)]
@@ -96,11 +103,13 @@ pub(crate) struct Content<'a> {
     /// Links and paths that a document cites. Cited symbols are in `uses`.
     #[b(5)]
     pub(crate) cites: &'a str,
+    /// The whole `Extraction`, as CBOR.
     #[cbor(b(6), with = "minicbor::bytes")]
     pub(crate) extraction: &'a [u8],
 }
 
-/// For some terms, the files that have them, each with its count, sorted by file.
+/// The result of a lookup in the word index. For each term, it lists the files that have the term, sorted by file, and
+/// how often the term occurs in each.
 pub(crate) type Postings = BTreeMap<(Field, String), Vec<(FileId, u32)>>;
 
 /// The parts of the word index.
@@ -112,7 +121,7 @@ pub(crate) enum Field {
     Path,
     /// Terms of the names that the file defines.
     Names,
-    /// The names that it defines, folded.
+    /// The whole names that it defines, normalized by `words::fold`.
     Defines,
     /// The names that it uses.
     Uses,
@@ -139,7 +148,7 @@ pub struct Change {
     /// Those of its files that still exist.
     #[n(1)]
     pub files: Vec<FileId>,
-    /// The number of later commits, with merges and large ones.
+    /// The number of later commits. This includes merges and large commits, which have no `Change`.
     #[n(2)]
     pub(crate) position: usize,
 }
@@ -166,7 +175,7 @@ pub(crate) struct Links {
     pub(crate) dependants: Vec<Link>,
 }
 
-/// FNV-1a, which is the same on every machine.
+/// Maps `text` to a number below `slots`. The hash is FNV-1a, which gives the same result on every machine.
 pub(crate) fn slot(text: &str, slots: usize) -> usize {
     let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     (hash >> 8) as usize % slots
@@ -200,7 +209,7 @@ impl Snapshot {
         Snapshot::of_pages(Pages::of_file(std::fs::File::open(path).map_err(Error::io("open the snapshot"))?)?)
     }
 
-    /// The whole snapshot, for a file.
+    /// The bytes of the whole snapshot, to be written to a file.
     pub fn bytes(&self) -> Result<Cow<'_, [u8]>, Error> {
         self.pages.bytes()
     }
@@ -283,6 +292,7 @@ impl Snapshot {
     /// The postings of many terms. Reads each page at most once.
     pub(crate) fn lookup(&self, terms: impl Iterator<Item = (Field, String)>) -> Result<Postings, Error> {
         let mut all: Postings = terms.map(|it| (it, Vec::new())).collect();
+        // Group the keys by bucket. Each key comes with a reference to its list in `all`, which the loop below fills.
         let mut buckets = BTreeMap::<usize, BTreeMap<String, _>>::new();
         for ((field, term), found) in &mut all {
             let key = format!("{}{term}", field.prefix());

@@ -1,4 +1,7 @@
-//! Decides whether a caller in a clone means a path from the current folder, a revision or a symbol.
+//! Interprets what a user types in some folder of a clone: the text may be a path, a revision or a symbol.
+//!
+//! Queries and answers use paths from the *top* of the work tree, but a user types paths from the current folder.
+//! `Folder` converts between these two spellings.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -9,13 +12,14 @@ use redlatch_brain_model::record::{Kind, Query};
 use crate::git::{Repository, is_head, path_text};
 use crate::{WORK_TREE, commits_of, kinds};
 
-/// What a path may name.
+/// What an argument of a request may be, which decides when it is taken as a path from the current folder.
 #[derive(Clone, Copy, PartialEq)]
 enum Expected {
-    /// Only an absolute path, or one that begins with a dot, is a path.
+    /// Words to search for. They are a path only if they are absolute, or if their first part is `.` or `..`.
     Words,
+    /// An existing file, or else something that is no path, such as a symbol.
     File,
-    /// Also a folder, or a file that does not exist yet.
+    /// A file, a folder, or a file that does not exist yet.
     AnyPath,
 }
 
@@ -36,8 +40,11 @@ impl<'a> Folder<'a> {
         self.repository.work_tree()?.join(path).symlink_metadata().ok()
     }
 
-    /// Spells the paths of a request from the top. A path that exists both here and there means the file here, unless
-    /// the caller `prefers_top`: a program repeats the paths of earlier answers.
+    /// Rewrites the paths in a request so that they start at the top.
+    ///
+    /// A path that exists both in this folder and at the top means the file in this folder, unless `prefers_top` is
+    /// set.
+    /// Set it if the caller is a program, because a program repeats the paths of earlier answers.
     pub fn resolve(&self, request: &mut Request, prefers_top: bool) {
         use std::slice::from_mut;
         let (specs, expected) = match request {
@@ -61,9 +68,12 @@ impl<'a> Folder<'a> {
         }
     }
 
+    /// Converts `path` into a path from the top. Returns `None` if the text should stay as it is: it is no path from
+    /// this folder, or it leads out of the clone.
     fn locate(&self, path: &str, expected: Expected, prefers_top: bool) -> Option<String> {
         if path.starts_with('/') {
-            // The way to the clone may lead through a link. Links inside the clone are not followed.
+            // Resolve symbolic links only up to the outermost folder that is in the clone. The way to the clone may
+            // lead through a link, but links inside the clone must not be followed.
             let folders = Path::new(path).ancestors();
             let (outer, start) = folders.filter_map(|it| Some((it, inside(self.repository, it)?))).last()?;
             return kinds::join(&start, Path::new(path).strip_prefix(outer).ok()?.to_str()?);
@@ -80,17 +90,20 @@ impl<'a> Folder<'a> {
         is_here.then_some(here)
     }
 
-    /// Spells an anchor of an answer so that it names the same place when it is typed in this folder.
+    /// Rewrites an anchor of an answer, such as `PATH:LINES`, so that it means the same place when it is typed in this
+    /// folder. If its path would match another file here, the result first leads up to the top with `../`.
     pub fn typed(&self, anchor: &str) -> String {
         let path = anchor.split(':').next().unwrap_or_default();
-        if self.locate(path, Expected::File, false).is_some_and(|it| it != path) {
+        let prefers_top = false;
+        if self.locate(path, Expected::File, prefers_top).is_some_and(|it| it != path) {
             format!("{}{anchor}", "../".repeat(self.prefix.split('/').count()))
         } else {
             anchor.to_owned()
         }
     }
 
-    /// The second commit of `OLD..NEW`. A file such as `[...slug].ts` has none.
+    /// The second revision of `OLD..NEW`, which is `HEAD` if it is left out. Returns `None` if `target` is no range, or
+    /// is an existing file with dots in its name, such as `[...slug].ts`.
     pub fn last_commit<'t>(repository: &Repository, target: &'t str) -> Option<&'t str> {
         let (_, new) = commits_of(target)?;
         let new = new.trim_start_matches('.');
@@ -101,7 +114,8 @@ impl<'a> Folder<'a> {
         Some(if new.is_empty() { "HEAD" } else { new })
     }
 
-    /// The change of one commit as `OLD..NEW`, if `target` names a commit or the work tree, and no path.
+    /// If `target` is a single commit or the work tree, returns its change as `OLD..NEW`. `OLD` is empty for a commit
+    /// without a parent. Returns `None` for anything else, and for a name that is also an existing path.
     pub fn change_of(&self, target: &str) -> Option<String> {
         if target.contains(':') || target.contains("..") || self.metadata(target).is_some() {
             return None;
@@ -118,7 +132,7 @@ impl<'a> Folder<'a> {
     }
 }
 
-/// The path of a folder from the top of the work tree.
+/// The path of a folder from the top of the work tree. Returns `None` if the folder does not exist, or is outside.
 fn inside(repository: &Repository, folder: &Path) -> Option<String> {
     let folder = folder.canonicalize().ok()?;
     Some(path_text(folder.strip_prefix(repository.work_tree()?).ok()?.as_os_str().as_bytes()))

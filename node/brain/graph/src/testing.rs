@@ -1,4 +1,4 @@
-//! A repository for tests.
+//! A temporary git repository for this crate's tests, with helpers to commit files and to build a snapshot.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -55,7 +55,7 @@ impl Project {
         Plan { commit, paths, previous: None, extractor: &InProcess, progress: &|_| ControlFlow::Continue(()) }
     }
 
-    /// The snapshot of `HEAD`, from nothing.
+    /// Builds the snapshot of `HEAD`, without reusing an earlier snapshot.
     pub(crate) fn snapshot(&self) -> Snapshot {
         ingest(&self.repository, &self.plan(&Paths::all())).unwrap().0
     }

@@ -1,4 +1,9 @@
-//! A snapshot with its repository: what a query reads, and how it names places.
+//! `View`, the snapshot and repository on which every query runs, and the helpers that the queries share.
+//!
+//! A *spec* is the text by which a request points to code: `PATH`, `PATH:FIRST-LAST`, `PATH:SYMBOL` or a symbol. It
+//! resolves to *places*, which are files of the snapshot or parts of them. An answer reports a place as an *anchor*:
+//! its commit, path and lines, with a digest of those lines. A *limit* in an answer is a warning about what may be
+//! missing.
 
 use redlatch_brain_model::{
     Anchor, Answer, Extractor, Hit, HitKind, Limit, LimitKind, Lines, Outcome, Symbol, Verdict,
@@ -14,10 +19,10 @@ use crate::words;
 /// The most bytes of the words of a question, and of an anchor.
 pub const QUESTION_BYTES_MAX: usize = 8_192;
 
-/// What one answer comes from.
+/// Everything that a query reads to give its answer.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
-    /// Has the files' contents.
+    /// The clone from which the files' contents are read.
     pub repository: &'a Repository,
     /// The snapshot.
     pub snapshot: &'a Snapshot,
@@ -54,7 +59,7 @@ pub fn text_of(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)).into_owned()
 }
 
-/// Some lines of a text, without their ends.
+/// The given range of lines of a text, without their line endings.
 pub fn lines_of(text: &str, lines: Lines) -> impl Iterator<Item = &str> {
     text.lines().take(lines.last as usize).skip(lines.first.saturating_sub(1) as usize)
 }
@@ -79,7 +84,7 @@ pub(crate) fn check_question(text: &str) -> Result<(), Error> {
     }
 }
 
-/// A number of a request, or its default.
+/// The value of a request's option `name`, or `default` if it is not set. Fails unless the value is from 1 to `most`.
 pub(crate) fn bounded(name: &str, number: Option<u32>, default: u32, most: u32) -> Result<usize, Error> {
     match number.unwrap_or(default) {
         number if (1..=most).contains(&number) => Ok(number as usize),
@@ -87,12 +92,12 @@ pub(crate) fn bounded(name: &str, number: Option<u32>, default: u32, most: u32) 
     }
 }
 
-/// `1 file`, `2 files`.
+/// A count with its noun in the singular or plural: `1 file`, `2 files`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// The limit of an answer that leaves out `count` items. `None` if it is complete.
+/// The warning that an answer leaves out `count` items. Returns `None` if `count` is 0.
 pub(crate) fn not_listed(count: usize, noun: &str, hint: &str) -> Option<Limit> {
     (count > 0)
         .then(|| Limit { kind: LimitKind::Truncated, text: format!("{} not listed: {hint}", counted(count, noun)) })
@@ -109,11 +114,12 @@ pub(crate) fn some_of<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 impl View<'_> {
-    /// The commit that answers and anchors name. For a work tree it is `HEAD`.
+    /// The commit id to show in answers and anchors. For the snapshot of a work tree, this is the id of `HEAD`.
     pub fn commit(&self) -> String {
         self.repository.committed(self.snapshot.commit()).to_string()
     }
 
+    /// The number of files with uncommitted changes. `None` if the snapshot is that of a real commit.
     fn uncommitted(&self) -> Option<usize> {
         self.repository.overlay(self.snapshot.commit()).map(|it| it.paths.len())
     }
@@ -143,11 +149,12 @@ impl View<'_> {
         }
     }
 
-    /// An answer without hits, with the limits of the snapshot.
+    /// Starts an answer. It has no hits yet, but already warns about unread files and a shallow history.
     pub fn answer(&self, verdict: Verdict, reason: impl Into<String>) -> Answer {
         let mut limits = Vec::new();
         let mut unread: Vec<_> = self.snapshot.files().iter().filter(|it| !it.outcome.is_read()).collect();
         if !unread.is_empty() {
+            // Only the first few paths are shown, so put code first, and then files whose parser failed.
             unread.sort_by_key(|it| (it.role != Role::Code, it.outcome != Outcome::Failed));
             let text = format!(
                 "{} not read: {}",
@@ -204,11 +211,11 @@ impl View<'_> {
         format!("{spec} is in {}: {}", counted(paths.len(), "file"), some_of(paths))
     }
 
-    /// The anchor of a place, whose file has this text.
+    /// The anchor of a place. `text` is the text of its file.
     pub fn anchor_in(&self, place: &Place, text: &str) -> Anchor {
         let file = &self.snapshot.files()[place.file];
         let lines = place.lines.unwrap_or_else(|| all_lines(text));
-        // A file without text must still get another digest when it changes.
+        // An unread file has no text, so hash its blob id instead. The digest must still change when the file does.
         let digest = if file.outcome.is_read() {
             digest_of(text, lines)
         } else {
@@ -237,6 +244,7 @@ impl View<'_> {
         check_question(spec)?;
         let spec = spec.trim();
         let files = self.files_named(spec);
+        // A revision such as `HEAD` is never looked up as a symbol.
         if !files.is_empty() || crate::git::is_head(spec) {
             return Ok(files.into_iter().map(Place::whole).collect());
         }
@@ -252,7 +260,7 @@ impl View<'_> {
                 None => places.extend(self.symbols_in(file, part)?),
             }
         }
-        // Letter case decides only between symbols that differ in nothing else.
+        // Symbols match in any letter case. If some of them have exactly the requested spelling, keep only those.
         let is_exact = |it: &Place| it.name.as_deref().is_some_and(|name| part.ends_with(name));
         if places.iter().any(is_exact) {
             places.retain(is_exact);
@@ -271,7 +279,7 @@ impl View<'_> {
         if let Some(file) = self.snapshot.find(&path) {
             return vec![file];
         }
-        // A plain word is more often a symbol than a file.
+        // Search the endings only for text with a dot or slash. A plain word is more often a symbol than a file.
         let is_path = path.contains(['.', '/']);
         let ends_with_path = |other: &str| {
             let split = other.len().checked_sub(path.len()).and_then(|at| other.split_at_checked(at));
@@ -316,7 +324,8 @@ impl View<'_> {
         Ok(found.into_iter().map(|it| Place::of(file, it)).collect())
     }
 
-    /// For `Outer::name`, keeps the places whose file defines `Outer` or is named after it.
+    /// For `Outer::name`, keeps the places whose file defines `Outer` or is named after it. If there is no such place,
+    /// keeps all.
     fn narrowed(&self, mut places: Vec<Place>, name: &str) -> Vec<Place> {
         let parts: Vec<&str> = words::identifiers(name).collect();
         let Some(outer) = parts.iter().rev().nth(1) else {
@@ -334,7 +343,7 @@ impl View<'_> {
     }
 }
 
-/// `7` or `7-12`.
+/// Parses a line or a range of lines, such as `7` or `7-12`.
 fn parse_lines(text: &str) -> Option<Lines> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Some(Lines { first: first.parse().ok()?, last: last.parse().ok()? })

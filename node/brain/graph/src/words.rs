@@ -1,14 +1,15 @@
-//! Turns text into the terms of the word index.
+//! Turns text into *terms*, the normalized words that the word index stores. Ingests and queries both use this module,
+//! so that a question's terms match those of the files.
 //!
-//! `readFiles` and `read_files` both give the stems `read` and `file`, and the compound `readfiles`. Text without
-//! blanks between its words gives each pair of neighbouring letters, which needs no dictionary.
+//! `readFiles` and `read_files` both give the stems `read` and `file`, and the stem of the compound `readfiles`.
+//! In *unspaced* text, such as Chinese, each pair of neighbouring letters is a term, so no dictionary is needed.
 
 use rust_stemmers::{Algorithm, Stemmer};
 use rustc_hash::FxHashMap;
 
-/// A longer word is a digest or encoded data.
+/// Longer words are left out, because they are usually digests or encoded data.
 const WORD_BYTES_MAX: usize = 64;
-/// The splitter forgets its words when it has this many.
+/// A `Splitter` clears its cache when it holds more words than this.
 const KNOWN_WORDS_MAX: usize = 200_000;
 
 /// The words of a text, with their underscores and their letter case.
@@ -18,7 +19,8 @@ pub fn identifiers(text: &str) -> impl Iterator<Item = &str> {
         .filter(|it| it.len() <= WORD_BYTES_MAX)
 }
 
-/// Cuts a long sentence without blanks. The pieces overlap by one letter, so that no pair is lost.
+/// Cuts a long unspaced sentence into pieces of at most `WORD_BYTES_MAX` bytes, so that it is not dropped as one long
+/// word. The pieces overlap by one letter, so that no pair of letters is lost. A short word stays in one piece.
 fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let piece = match rest.len() {
@@ -27,18 +29,18 @@ fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
             _ if rest.starts_with(is_unspaced) => runs(&rest[..rest.floor_char_boundary(WORD_BYTES_MAX)]).next()?,
             _ => runs(rest).next()?,
         };
-        let goes_on = rest[piece.len()..].starts_with(is_unspaced);
-        let consumed = if goes_on { piece.strip_suffix(is_unspaced).unwrap_or(piece) } else { piece };
+        let is_followed_by_unspaced = rest[piece.len()..].starts_with(is_unspaced);
+        let consumed = if is_followed_by_unspaced { piece.strip_suffix(is_unspaced).unwrap_or(piece) } else { piece };
         rest = &rest[consumed.len()..];
         Some(piece)
     })
 }
 
-/// Splits a word where a script without blanks begins or ends, as around a name in a Chinese sentence.
+/// Splits a word wherever unspaced text begins or ends, for example around an English name in a Chinese sentence.
 pub(crate) fn runs(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        let first = is_unspaced(rest.chars().next()?);
-        let (run, after) = rest.split_at(rest.find(|it| is_unspaced(it) != first).unwrap_or(rest.len()));
+        let starts_unspaced = is_unspaced(rest.chars().next()?);
+        let (run, after) = rest.split_at(rest.find(|it| is_unspaced(it) != starts_unspaced).unwrap_or(rest.len()));
         rest = after;
         Some(run)
     })
@@ -54,12 +56,12 @@ pub fn is_compound(name: &str) -> bool {
     parts(name).len() > 1
 }
 
-/// A name without letter case and underscores.
+/// The name in lower case and without underscores, so that `readFile` and `read_file` become equal.
 pub fn fold(name: &str) -> String {
     name.to_lowercase().replace('_', "")
 }
 
-/// A word for a shell.
+/// Quotes a word for a shell, unless it has only harmless characters.
 pub fn quoted(word: &str) -> String {
     let is_plain = !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:@+=,".contains(it));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
@@ -90,14 +92,16 @@ fn parts(name: &str) -> Vec<&str> {
     parts
 }
 
-/// Chinese, Japanese and Thai have no blanks between words, and Korean has none before its particles.
+/// Whether a letter is Chinese, Japanese, Thai or Korean. The first three are written without spaces between words, and
+/// Korean has no space before its particles.
 pub(crate) fn is_unspaced(letter: char) -> bool {
     let is_han = matches!(letter, '\u{3005}'..='\u{3007}' | '\u{3400}'..='\u{9fff}' | '\u{20000}'..='\u{3ffff}');
     let is_kana = matches!(letter, '\u{3040}'..='\u{30ff}' | '\u{ff66}'..='\u{ff9f}');
     is_han || is_kana || matches!(letter, '\u{e01}'..='\u{e4e}' | '\u{ac00}'..='\u{d7a3}')
 }
 
-/// These marks are inside words, but Unicode does not count them as letters.
+/// Whether a character is one of the Thai marks that occur inside words, although Unicode does not count them as
+/// letters.
 fn is_thai_mark(letter: char) -> bool {
     matches!(letter, '\u{e47}'..='\u{e4e}')
 }
@@ -106,12 +110,13 @@ fn split(word: &str) -> Vec<String> {
     runs(word).flat_map(|it| if it.starts_with(is_unspaced) { pairs(it) } else { stems(it) }).collect()
 }
 
-/// A single letter is its own term.
+/// Each pair of neighbouring letters. If there is only one letter, that letter is the term.
 fn pairs(run: &str) -> Vec<String> {
     let letters: Vec<char> = run.chars().collect();
     letters.windows(letters.len().clamp(1, 2)).map(String::from_iter).collect()
 }
 
+/// The stem of each part of a word, except for parts of one byte. A compound also gets a last term for the whole word.
 fn stems(word: &str) -> Vec<String> {
     let stemmer = Stemmer::create(Algorithm::English);
     let parts = parts(word);

@@ -4,8 +4,9 @@
 //!   git status ─▶ changed paths ─▶ temporary index and objects ─▶ temporary commit ─▶ ingest, as for any commit
 //! ```
 //!
-//! Equal files give the same commit, so its snapshot can be stored. The commit ends with the process, so answers and
-//! records name `HEAD` instead. Git converts line ends, but runs no filter and follows no link.
+//! This lets the brain answer questions about edits before they are committed. The same files always give the same
+//! commit id, so the snapshot can be cached. The commit itself is gone when the process ends, so answers and records
+//! show the id of `HEAD` instead. Git converts line endings, but runs no filter and follows no symbolic link.
 
 #[cfg(test)]
 mod tests;
@@ -26,30 +27,35 @@ use crate::error::Error;
 use crate::git::{Blob, ObjectId, Overlay, Repository, output_of, path_text};
 use crate::view::{counted, some_of};
 
-/// The end of a change that is not committed, as in `HEAD..WORKTREE`.
+/// The word that stands for the work tree in a range of commits, as in `HEAD..WORKTREE`.
 pub const WORK_TREE: &str = "WORKTREE";
-/// A top folder with more untracked files or bytes is left out. It usually holds the output of a build.
+/// If a top-level folder exceeds either of these two limits, its untracked files are not read. Such a folder usually
+/// holds the output of a build.
 const UNTRACKED_FILES_MAX: usize = 1_000;
 const UNTRACKED_BYTES_MAX: u64 = 64 << 20;
-/// A variable without content, which turns a filter off.
-const EMPTY: &str = "BRAIN_NO_FILTER";
-/// With other values, git would write beside the temporary index, or skip or refuse a file.
+/// The name of an environment variable that is set to the empty string. Each setting of a git filter gets its value
+/// from this variable, which turns the filter off.
+const EMPTY_VARIABLE: &str = "BRAIN_NO_FILTER";
+/// The settings for building the temporary index. With other values, git could write files outside that index, or skip
+/// or refuse a file.
 const INDEX_SETTINGS: [&str; 4] =
     ["core.splitIndex=false", "core.sparseCheckout=false", "core.ignoreStat=false", "core.safecrlf=false"];
-/// Git's walks expect a commit to be younger than its parent.
+/// The author of the temporary commit. The date is far in the future, because git's walks through the history expect a
+/// commit to be younger than its parent.
 const AUTHOR: &str = "brain <brain@redlatch.invalid> 4000000000 +0000";
 
 /// The files of a clone as they are now.
 pub struct WorkTree {
     repository: Repository,
-    /// Which changes are missing, and why.
+    /// A message that says which changes could not be read, and why. `None` if all were read.
     gap: Option<String>,
+    /// The paths with an unresolved merge conflict.
     conflicts: Vec<String>,
 }
 
 impl WorkTree {
     /// Reads the work tree, without the untracked files in the brain's `own_folder`. A bare repository has no changes.
-    /// After a failure it has the files of `HEAD`, and [`WorkTree::qualify`] says so.
+    /// If reading fails, the result has the files of `HEAD`, and [`WorkTree::qualify`] adds a warning to each answer.
     pub fn read(clone: &Repository, own_folder: &Path) -> WorkTree {
         let mut tree = WorkTree { repository: clone.reopen(), gap: None, conflicts: Vec::new() };
         if let Some(top) = clone.work_tree()
@@ -94,7 +100,8 @@ impl WorkTree {
         self.gap.is_some() || !self.paths().is_empty()
     }
 
-    /// Spells `OLD..WORKTREE` as a change that ends at the snapshot of [`WorkTree::commit`].
+    /// Rewrites `OLD..WORKTREE` as `OLD..`, which ends at the snapshot of [`WorkTree::commit`]. If the branch has no
+    /// commit yet, `HEAD..WORKTREE` becomes `..`, so that every file counts as added.
     pub fn change(&self, target: &str) -> String {
         match target.trim().trim_end_matches(WORK_TREE) {
             "HEAD.." if self.repository.overlay.as_ref().is_some_and(|it| it.base.is_none()) => "..".to_owned(),
@@ -102,7 +109,8 @@ impl WorkTree {
         }
     }
 
-    /// Adds what an answer about this work tree could not see.
+    /// Adds warnings to an answer about this work tree: open conflicts, a target with uncommitted changes, and changes
+    /// that could not be read. Unread changes also lower the verdict.
     pub fn qualify(&self, request: &Request, answer: &mut Answer) {
         if !self.conflicts.is_empty() {
             let text = format!("a merge conflict is open in {}", some_of(self.conflicts.iter().map(String::as_str)));
@@ -123,7 +131,8 @@ impl WorkTree {
     }
 }
 
-/// Lowers the verdict of an answer that has not seen some of the caller's files.
+/// Lowers the verdict of an answer for which the brain has not seen all of the caller's files, and adds `text` as a
+/// warning.
 pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
     match (request, answer.verdict) {
         (Request::Impact(_) | Request::Prove(_), Verdict::Act | Verdict::Verify) => {
@@ -139,11 +148,14 @@ pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
     answer.limits.push(Limit { kind: LimitKind::Lag, text });
 }
 
-/// The options that turn off every configured filter. `-c` could not spell a name with an equals sign.
+/// The options that turn off every configured git filter. They use `--config-env`, because `-c` cannot set a key whose
+/// name contains an equals sign.
 fn no_filters(clone: &Repository) -> Result<Vec<OsString>, Error> {
     let keys = clone.run(&["config", "--list", "--name-only", "-z"], &[])?;
     let filters = keys.split(|it| *it == 0).filter(|it| it.starts_with(b"filter."));
-    Ok(filters.map(|key| OsString::from_vec([b"--config-env=", key, b"=", EMPTY.as_bytes()].concat())).collect())
+    Ok(filters
+        .map(|key| OsString::from_vec([b"--config-env=", key, b"=", EMPTY_VARIABLE.as_bytes()].concat()))
+        .collect())
 }
 
 /// What may differ from `HEAD`.
@@ -178,11 +190,12 @@ impl Scanner<'_> {
         self.top.join(OsStr::from_bytes(path))
     }
 
-    /// Only a command with a `temporary` folder may write.
+    /// Runs git with all filters turned off. A command that writes must be given a `temporary` folder, which then takes
+    /// the place of the repository's index and object store.
     fn run(&self, temporary: Option<&Path>, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
         let mut git = self.clone.git();
         git.current_dir(self.top).args(["--work-tree=.", "--no-optional-locks", "-c", "index.sparse=false"]);
-        git.env(EMPTY, "").args(&self.no_filters);
+        git.env(EMPTY_VARIABLE, "").args(&self.no_filters);
         if let Some(folder) = temporary {
             git.env("GIT_OBJECT_DIRECTORY", folder).env("GIT_INDEX_FILE", folder.join("index"));
             git.args(INDEX_SETTINGS.iter().flat_map(|it| ["-c", it]));
@@ -191,19 +204,19 @@ impl Scanner<'_> {
     }
 
     fn status(&self) -> Result<Status, Error> {
-        // A look into a submodule would run the submodule's filters.
+        // Ignore edits inside submodules, because looking for them would run the submodule's own filters.
         let arguments = ["status", "--porcelain=v2", "-z", "-uall", "--no-renames", "--ignore-submodules=dirty"];
         let mut status = Status::default();
         for record in self.run(None, &arguments, &[])?.split(|it| *it == 0) {
             // changed:   1 XY submodule mode-HEAD mode-index mode-file blob-HEAD blob-index path
             // unmerged:  u XY submodule mode-1 mode-2 mode-3 mode-file blob-1 blob-2 blob-3 path
             // untracked: ? path
-            let count = match record.first() {
+            let field_count = match record.first() {
                 Some(b'1') => 9,
                 Some(b'u') => 11,
                 _ => 2,
             };
-            let fields = Vec::from_iter(record.splitn(count, |it| *it == b' '));
+            let fields = Vec::from_iter(record.splitn(field_count, |it| *it == b' '));
             if let [b"u", .., path] = fields[..] {
                 status.conflicts.push(path_text(path));
             }
@@ -218,7 +231,7 @@ impl Scanner<'_> {
                     status.entries.extend(entry(mode, blob, path));
                 }
                 [b"1" | b"u", .., path] => status.files.push(path.to_vec()),
-                // A folder in this list is another repository.
+                // With `-uall`, git lists an untracked folder only if it is another repository, so skip folders.
                 [b"?", path] if !path.ends_with(b"/") && !may_be_secret(path) => status.untracked.push(path.to_vec()),
                 _ => {}
             }
@@ -231,6 +244,7 @@ impl Scanner<'_> {
         let mut files = Vec::new();
         for record in self.run(None, &["ls-files", "-v", "--stage", "-z"], &[])?.split(|it| *it == 0) {
             let fields = Vec::from_iter(record.splitn(5, u8::is_ascii_whitespace));
+            // The tag is `h` for `assume-unchanged`, `S` for `skip-worktree`, and `s` for both.
             let [tag @ (b"h" | b"s" | b"S"), _, blob, _, path] = fields[..] else {
                 continue;
             };
@@ -242,7 +256,8 @@ impl Scanner<'_> {
         Ok(files)
     }
 
-    /// Whether `blob` is the Git LFS pointer of this file. Without its filter, git takes such a file for changed.
+    /// Whether `blob` is the Git LFS pointer of this file. With the LFS filter turned off, git reports such a file as
+    /// changed although it is not.
     fn is_lfs_content(&self, blob: &[u8], path: &[u8]) -> bool {
         let Some(Ok(Blob::Bytes(pointer))) = ObjectId::parse(blob).map(|it| self.clone.read(it)) else {
             return false;
@@ -257,7 +272,8 @@ impl Scanner<'_> {
             && pointer.ends_with(format!("\noid sha256:{}\nsize {size}\n", hex::encode(hash.finalize())).as_bytes())
     }
 
-    /// Adds the untracked files to those to read. Says which are left out.
+    /// Adds the untracked files to `status.files`, except for the top-level folders that exceed the limits. Returns a
+    /// message about the files that are left out, or `None` if there are none.
     fn admit_untracked(&self, status: &mut Status) -> Option<String> {
         let mut folders = BTreeMap::<String, Vec<Vec<u8>>>::new();
         for path in status.untracked.drain(..) {
@@ -279,7 +295,8 @@ impl Scanner<'_> {
         (!folders.is_empty()).then(|| format!("{files} in {names} not read: let git ignore them, or run `git add`"))
     }
 
-    /// Binary content that replaces a huge, special or unreadable file. So the snapshot lists the file as not read.
+    /// The content to commit in place of a huge, special or unreadable file, or `None` for any other path. The content
+    /// is binary, so that the snapshot lists the file as not read.
     fn placeholder(&self, path: &[u8]) -> Option<String> {
         let file = self.file(path);
         let found = file.symlink_metadata().ok().filter(|it| !it.is_symlink() && !it.is_dir())?;
@@ -287,6 +304,7 @@ impl Scanner<'_> {
         (!is_readable).then(|| format!("{}{} {}", "\0".repeat(64), found.len(), found.mtime()))
     }
 
+    /// Creates a temporary object store. Through its `alternates` file, git can still read the clone's own objects.
     fn temporary_folder(&self) -> io::Result<TempDir> {
         let folder = tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o700)).tempdir()?;
         fs::create_dir(folder.path().join("info"))?;
@@ -295,6 +313,8 @@ impl Scanner<'_> {
         Ok(folder)
     }
 
+    /// Builds the temporary commit: loads `HEAD` into a temporary index, applies the changes in `status`, and commits
+    /// it.
     fn commit(&self, status: &Status) -> Result<Overlay, Error> {
         let folder = self.temporary_folder().map_err(Error::io("create a temporary folder"))?;
         let run = |arguments: &[&str], input: &[u8]| self.run(Some(folder.path()), arguments, input);

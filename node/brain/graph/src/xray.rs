@@ -1,4 +1,7 @@
-//! X-RAY: suggests blocks, and compares the snapshot with the ratified ones. It changes no block.
+//! X-RAY, the brain's report on blocks. Blocks are the named parts of a repository that have checks of their own.
+//!
+//! It suggests new blocks for source files that are in no block, which are called *unowned*. It also lists the *drift*
+//! of the ratified blocks: the places where the code differs from a block's definition. It never changes a block.
 
 mod suggest;
 #[cfg(test)]
@@ -17,22 +20,24 @@ use crate::snapshot::FileId;
 use crate::view::{View, bounded, counted, some_of};
 pub(crate) use uses::crate_name;
 
+/// Tells whether the paths of a block cover the file with the given path.
 type Covers<'a> = &'a dyn Fn(&Block, &str) -> bool;
 
 /// A ratified block with its files.
 struct Members<'a> {
     block: &'a Block,
     files: BTreeSet<FileId>,
-    /// The other files that its code uses, each with one user.
+    /// The files outside the block that its code uses. Each maps to one file of the block that uses it.
     used: BTreeMap<FileId, FileId>,
 }
 
 impl View<'_> {
-    /// Suggests blocks for the source files that have none, and lists the drift of the `ratified` blocks. `covers` tells
-    /// whether the paths of any block cover a file.
+    /// Suggests blocks for the source files that are in no block, and lists the drift of the `ratified` blocks.
+    /// `covers` tells whether the paths of a given block cover a file. It must also work for a block that is not in
+    /// `ratified`.
     ///
     /// # Errors
-    /// [`Error::Invalid`] for a request over a limit, [`Error::Corrupt`].
+    /// [`Error::Invalid`] for a request over a limit, and [`Error::Corrupt`] for a damaged snapshot.
     pub fn xray(
         &self,
         request: &Blocks,
@@ -43,10 +48,10 @@ impl View<'_> {
         let files = self.snapshot.files();
         let uses = uses::all(*self)?;
         let members = |block| {
-            let own: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
-            let users = own.iter().rev().filter(|it| files[**it].role == Role::Code);
+            let block_files: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
+            let users = block_files.iter().rev().filter(|it| files[**it].role == Role::Code);
             let used = users.flat_map(|user| uses[*user].iter().map(|file| (*file, *user)));
-            Members { block, used: used.filter(|(file, _)| !own.contains(file)).collect(), files: own }
+            Members { block, used: used.filter(|(file, _)| !block_files.contains(file)).collect(), files: block_files }
         };
         let blocks: Vec<Members<'_>> = ratified.iter().map(members).collect();
         let is_unowned = |file: &FileId| {
@@ -61,14 +66,14 @@ impl View<'_> {
         suggestions.truncate(limit);
         let mut drift = Vec::new();
         if !blocks.is_empty() {
-            for kind in [
+            for drift_of_one_kind in [
                 self.moved_members(&blocks, covers)?,
                 self.empty_paths(&blocks, covers),
                 self.unowned(&unowned),
                 self.undeclared(&blocks),
             ] {
-                left_out += kind.len().saturating_sub(limit);
-                drift.extend(kind.into_iter().take(limit));
+                left_out += drift_of_one_kind.len().saturating_sub(limit);
+                drift.extend(drift_of_one_kind.into_iter().take(limit));
             }
         }
         if left_out > 0 {
@@ -80,7 +85,8 @@ impl View<'_> {
         Ok(Answer { xray: Some(Xray { suggestions, drift }), ..answer })
     }
 
-    /// Files that have moved out of a block, unless another block has them and the first one no longer uses them.
+    /// Reports each file that has moved out of a block, if that block still uses the file, or if the file is in no
+    /// block.
     fn moved_members(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Result<Vec<Drift>, Error> {
         let mut drift = Vec::new();
         let mut seen = BTreeSet::new();
@@ -106,16 +112,17 @@ impl View<'_> {
         Ok(drift)
     }
 
+    /// Reports each path in a block's definition that matches no file.
     fn empty_paths(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Vec<Drift> {
         let mut drift = Vec::new();
         for Members { block, files, .. } in blocks {
             for path in &block.paths {
-                let alone = Block { name: block.name.clone(), paths: vec![path.clone()] };
-                if !files.iter().any(|it| covers(&alone, self.path(*it))) {
+                let single_path_block = Block { name: block.name.clone(), paths: vec![path.clone()] };
+                if !files.iter().any(|it| covers(&single_path_block, self.path(*it))) {
                     let reason = "the snapshot has no such file".to_owned();
                     drift.push(Drift {
                         kind: DriftKind::EmptyPath,
-                        block: Some(alone.name),
+                        block: Some(single_path_block.name),
                         path: path.clone(),
                         reason,
                     });
@@ -125,7 +132,8 @@ impl View<'_> {
         drift
     }
 
-    /// One drift for each folder, the largest first.
+    /// Reports the source files that are in no block, with one entry for each folder. The folder with the most is
+    /// first.
     fn unowned(&self, files: &[FileId]) -> Vec<Drift> {
         let mut folders = BTreeMap::<&str, Vec<&str>>::new();
         for path in files.iter().map(|it| self.path(*it)) {
@@ -142,8 +150,8 @@ impl View<'_> {
         folders.into_iter().map(drift).collect()
     }
 
-    /// A change to such a file does not run the checks of the block that uses it. A block declares the dependency by
-    /// covering the file too.
+    /// Reports each block that uses files of another block without covering them. A change to such a file does not run
+    /// the checks of the block that uses it. A block declares the dependency by covering the file too.
     fn undeclared(&self, blocks: &[Members<'_>]) -> Vec<Drift> {
         let mut drift = Vec::new();
         for Members { block, used, .. } in blocks {

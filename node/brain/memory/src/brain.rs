@@ -1,4 +1,7 @@
-//! Answers every request. Only [`is_write`] requests change the store or the repository.
+//! The entry point for requests to the brain: `Brain::answer` passes each request to its handler.
+//!
+//! An answer can draw on the snapshot of the code, on the stored *records* (such as notes and locks), and on what the
+//! journal says about blocks and missions. A request changes the store or the repository only if [`is_write`] says so.
 
 mod advice;
 mod apply;
@@ -33,7 +36,8 @@ pub struct Brain<'a> {
     pub paths: &'a Paths,
     /// The records of this repository.
     pub store: &'a Store,
-    /// The promotions and rejections of all repositories. It may be the same store.
+    /// The store that all repositories share. It has the promotions, which share a note beyond its repository, and the
+    /// rejections. It may be the same store as `store`.
     pub shared: &'a Store,
     /// The unused proof marks.
     pub marks: &'a Marks,
@@ -46,6 +50,7 @@ pub struct Brain<'a> {
 struct Call<'a> {
     brain: Brain<'a>,
     caller: &'a Caller,
+    /// The mission in which the caller works, if any.
     mission: Option<&'a Mission>,
     now_ms: u64,
 }
@@ -55,14 +60,14 @@ pub fn is_write(request: &Request) -> bool {
     matches!(request, Request::Signed(_)) || matches!(request, Request::Apply(it) if it.message.is_some())
 }
 
-/// Tells whether a file belongs to a block, as the journal does.
+/// Returns a function that tells whether a path belongs to `block`. It matches paths in the same way as the journal.
 fn members(block: &Block) -> impl Fn(&str) -> bool + use<> {
     let paths: Vec<Text> = block.paths.iter().filter_map(|it| Text::new(it).ok()).collect();
     path_matcher(&paths)
 }
 
 impl Brain<'_> {
-    /// Answers a request. `Remember` only returns a draft: see [`crate::sign`].
+    /// Answers a request. `Remember` stores nothing: it returns a draft, which the caller signs with [`crate::sign`].
     ///
     /// # Errors
     /// If the request is not valid or not allowed, or if git, the snapshot or the store fails.
@@ -83,6 +88,7 @@ impl Brain<'_> {
             Request::Jobs(_) => Err(Error::Invalid(Jobs::NEEDS_SERVICE.to_owned())),
             Request::Documents(it) => Ok(self.view.documents(it)?),
             Request::Blocks(it) => {
+                // `covers` is called for every file, so build the matcher for each list of paths only once.
                 let matchers = RefCell::new(BTreeMap::new());
                 let covers = |block: &Block, path: &str| {
                     let mut matchers = matchers.borrow_mut();
@@ -94,7 +100,7 @@ impl Brain<'_> {
         }
     }
 
-    /// Whether a file is served, or a folder has a served file.
+    /// Whether `path` is one of the served paths, or is a folder that contains a served file.
     fn serves(&self, path: &str) -> bool {
         self.paths.permits(path) || self.view.snapshot.files().iter().any(|it| is_within(&it.path, path))
     }

@@ -1,4 +1,10 @@
-//! What the nodes of each grammar mean. The rules name kinds and fields; the walk uses a table of their numbers.
+//! The rules that tell the module `walk` what the syntax nodes of each language mean.
+//!
+//! In tree-sitter, each node has a *kind*, such as `function_item`, and may fill a *field* of its parent, such as
+//! `name`.
+//! The rules give a node a *class* by its kind, and a *role* by its *place*: its parent's kind and the field it fills.
+//! The rules are written with the names of kinds and fields. On first use, they are turned into a table of
+//! tree-sitter's numbers, which the walk uses.
 
 use std::num::NonZero;
 use std::sync::OnceLock;
@@ -32,7 +38,7 @@ pub(super) enum Class {
     Name,
     /// The name of a type.
     TypeName,
-    /// The name of a field or method. Without a role, only a call makes it a reference.
+    /// The name of a field or method. Unless its place gives it a role, it is a reference only where it is called.
     Member,
     /// A function, which has local variables.
     Scope,
@@ -40,29 +46,32 @@ pub(super) enum Class {
     Body,
     /// A module of Rust.
     Namespace,
-    /// Passes its role on to the names in it.
+    /// A pattern or declarator, which passes its own role on to the names inside it.
     Pattern,
-    /// An import that `imports` takes apart.
+    /// An import statement, which the module `imports` splits into its targets.
     Import,
     /// An expression that may load a file, such as `require`.
     Loader,
     /// Ruby's `:name`.
     Symbol,
-    /// Has no name in it.
+    /// A node that the walk skips with all its children, such as a comment or a string.
     Opaque,
 }
 
 /// What a node is for its parent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
+    /// No rule gives the node a role, so its class decides.
     Plain,
+    /// A name that is neither a definition nor a reference.
     Ignored,
     /// Always a reference.
     Used,
     /// A local variable or a parameter.
     Bound,
-    /// A variable, which is a symbol outside functions.
+    /// A declared variable. It becomes a symbol of the file, unless it is local to a function or is a field.
     Declared,
+    /// The name in a definition of this kind of symbol.
     Defines(SymbolKind),
     /// A definition if the parent has a body, and otherwise a reference.
     DefinesWithBody(SymbolKind),
@@ -78,16 +87,20 @@ pub(super) enum Role {
     Attribute,
 }
 
-/// Each list has spaces between its entries. A place is `parent.field`, or `parent` for the children without a field.
+/// The rules of one language. Each string in `classes` and `places` is a list, with spaces between its entries.
 pub(super) struct Rules {
+    /// Each class, with the kinds of node that belong to it.
     pub(super) classes: &'static [(Class, &'static str)],
+    /// Each role, with the places that give it. A place is written `parent.field`, or only `parent` for the children
+    /// that fill no field.
     pub(super) places: &'static [(Role, &'static str)],
-    /// How the lines above a definition begin that belong to it.
+    /// The prefixes of comment, attribute and decorator lines. Such lines directly above a definition are part of it.
     pub(super) preamble: &'static [&'static str],
 }
 
-/// These fields of a pattern bind nothing.
+/// The fields of a pattern that bind no name, and so do not inherit the pattern's role.
 const OUTSIDE_PATTERN: [&str; 7] = ["type", "value", "right", "size", "parameters", "condition", "key"];
+/// The `preamble` of the languages whose comments look like those of C.
 const COMMENTS: &[&str] = &["//", "/*", "* ", "*/", "@"];
 
 const RUST: Rules = Rules {
@@ -389,7 +402,7 @@ const KOTLIN: Rules = Rules {
     preamble: COMMENTS,
 };
 
-/// Variables begin with `$`, so they hide no name, and need no scopes.
+/// PHP's variables begin with `$`, so they cannot shadow a function or type. These rules therefore need no scopes.
 const PHP: Rules = Rules {
     classes: &[
         (Class::Name, "name"),
@@ -414,7 +427,7 @@ const PHP: Rules = Rules {
 #[derive(Clone, Default)]
 pub(super) struct Kind {
     pub(super) class: Class,
-    /// The roles of its children, by field.
+    /// The roles of its children, by the number of the field. `None` stands for the children that fill no field.
     pub(super) places: Vec<(Option<NonZero<u16>>, Role)>,
 }
 
@@ -464,15 +477,17 @@ impl Language {
     }
 }
 
-/// Each entry of the lists, with its meaning.
+/// Splits the lists of `Rules::classes` or `Rules::places`, and pairs each entry with its class or role.
 pub(super) fn entries<T: Copy>(lists: &'static [(T, &'static str)]) -> impl Iterator<Item = (T, &'static str)> {
     lists.iter().flat_map(|(meaning, list)| list.split_whitespace().map(|it| (*meaning, it)))
 }
 
+/// Turns the rules into a table that is indexed by the grammar's number for each kind of node.
 fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
     let mut kinds = vec![Kind::default(); grammar.node_kind_count()];
-    // An unknown name gets the number 0, which no node has.
-    let number = |name| usize::from(grammar.id_for_node_kind(name, true));
+    let is_named_node = true;
+    // A kind that this grammar lacks gets the number 0. No node has that number, so the rule has no effect.
+    let number = |name| usize::from(grammar.id_for_node_kind(name, is_named_node));
     for (role, place) in entries(rules.places) {
         let (parent, field) = match place.split_once('.') {
             Some((parent, field)) => (parent, grammar.field_id_for_name(field)),

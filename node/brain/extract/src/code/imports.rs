@@ -1,6 +1,7 @@
-//! Takes imports apart.
+//! Splits the import statements that the module `walk` finds into *targets*, one for each imported thing.
 //!
-//! Two kinds of target name no file: `namespace:a/b` is the file's own namespace or package in C#, Kotlin and PHP, and
+//! In every language, a target is written as a path with slashes: `use a::{b, c}` gives `a/b` and `a/c`. Two special
+//! forms do not refer to a file. `namespace:a/b` is the file's own namespace or package in C#, Kotlin and PHP, and
 //! `global:a/b` is a `global using` of C#.
 
 use tree_sitter::Node;
@@ -9,9 +10,9 @@ use crate::bounds::{self, TARGET_BYTES_MAX};
 
 /// One imported thing.
 pub(super) struct Target<'t> {
-    /// Its parts, with `/` between them.
+    /// The parts of the imported path, joined by `/`.
     pub(super) path: String,
-    /// The name that it refers to, unless it imports a whole module.
+    /// The name of the imported item. `None` if a whole module is imported.
     pub(super) name: Option<&'t str>,
     pub(super) node: Node<'t>,
 }
@@ -21,7 +22,7 @@ pub(super) fn source<'t>(node: Node<'_>, text: &'t str) -> &'t str {
     text.get(node.byte_range()).unwrap_or_default()
 }
 
-/// The targets of an import. `modules` are Rust's inline modules around it.
+/// The targets of an import. In Rust, `modules` are the inline modules that contain the import, outermost first.
 pub(super) fn targets<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>> {
     match import.kind() {
         "import_declaration" | "import_header" => java(import, text).into_iter().collect(),
@@ -33,7 +34,8 @@ pub(super) fn targets<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> 
     }
 }
 
-/// Appends the parts of a dotted or scoped name. A result over the limit stops growing, and is dropped later.
+/// Appends the parts of a name such as `a.b` or `a::b` to the path `prefix`. Once the path exceeds `TARGET_BYTES_MAX`,
+/// no more parts are added, and `bounds::apply` later drops the import.
 pub(super) fn join(prefix: &str, name: &str) -> String {
     let mut path = prefix.to_owned();
     for part in parts(name) {
@@ -57,12 +59,13 @@ fn parts(name: &str) -> impl DoubleEndedIterator<Item = &str> {
     parts.filter(|it| !matches!(*it, "" | "*"))
 }
 
+/// The target of an import in Java or Kotlin.
 fn java<'t>(import: Node<'t>, text: &'t str) -> Option<Target<'t>> {
     let node = import.named_children(&mut import.walk()).find(|it| it.kind().ends_with("identifier"))?;
     let name = source(node, text);
-    let is_whole =
+    let is_wildcard =
         import.named_children(&mut import.walk()).any(|it| matches!(it.kind(), "asterisk" | "wildcard_import"));
-    Some(Target { path: join("", name), name: parts(name).next_back().filter(|_| !is_whole), node })
+    Some(Target { path: join("", name), name: parts(name).next_back().filter(|_| !is_wildcard), node })
 }
 
 fn csharp<'t>(import: Node<'t>, text: &'t str) -> Option<Target<'t>> {
@@ -70,10 +73,12 @@ fn csharp<'t>(import: Node<'t>, text: &'t str) -> Option<Target<'t>> {
     let has = |word| import.children(&mut import.walk()).any(|it| it.kind() == word);
     let name = source(node, text).trim_start_matches("global::").split(['<', '(', '[']).next()?;
     let path = format!("{}{}", if has("global") { "global:" } else { "" }, join("", name));
+    // Only `using static` and an alias refer to a single item. A plain `using` imports a whole namespace.
     Some(Target { path, name: parts(name).next_back().filter(|_| has("static") || has("=")), node })
 }
 
 fn php<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
+    // In `use A\{B, C}`, the braces are the group, and the first child is the prefix that its names share.
     let group = import.child_by_field_name("body");
     let prefix = join("", group.and(import.named_child(0)).map_or("", |it| source(it, text)));
     let list = group.unwrap_or(import);
@@ -82,14 +87,16 @@ fn php<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
     names.take(bounds::ITEMS_MAX + 1).map(|it| php_name(&prefix, it, text)).collect()
 }
 
-/// A name without a namespace, such as `\strlen`, is only used, and not imported.
+/// The target for one name of PHP. A name without a namespace, such as `\strlen`, gets an empty path, so that it is
+/// recorded as a used name but not as an import.
 fn php_name<'t>(prefix: &str, node: Node<'t>, text: &'t str) -> Target<'t> {
     let name = source(node, text);
     let path = join(prefix, name);
     Target { path: if path.contains('/') { path } else { String::new() }, name: parts(name).next_back(), node }
 }
 
-/// The file that an expression of Ruby or PHP loads, without its extension. `None` if the program computes the name.
+/// The file that an expression of Ruby or PHP loads, without its extension. A path that is relative to the loading file
+/// begins with `./` or `../`. Returns `None` if the expression loads no file, or computes the name at run time.
 pub(super) fn loaded(node: Node<'_>, text: &str) -> Option<String> {
     let method = node.child_by_field_name("method").map(|it| source(it, text));
     let is_ruby_loader = matches!(method, Some("require" | "require_relative" | "autoload" | "load"))
@@ -97,27 +104,32 @@ pub(super) fn loaded(node: Node<'_>, text: &str) -> Option<String> {
     if (node.kind() == "call" && !is_ruby_loader) || node.byte_range().len() > TARGET_BYTES_MAX {
         return None;
     }
+    // The expression must contain exactly one quoted string.
     let [before, path, after] = source(node, text).split(['"', '\'']).collect::<Vec<_>>()[..] else {
         return None;
     };
     let path = path.trim_start_matches('/');
-    if path.contains(['#', '$']) || after.contains(['+', '$']) || before.contains('$') {
+    let is_computed = path.contains(['#', '$']) || after.contains(['+', '$']) || before.contains('$');
+    if is_computed {
         return None;
     }
     let path = path.strip_suffix(".rb").or(path.strip_suffix(".php")).unwrap_or(path);
     let has = |word| before.contains(word) || after.contains(word);
-    if !["require_relative", "__dir__", "__DIR__", "__FILE__"].into_iter().any(has) {
+    let is_relative = ["require_relative", "__dir__", "__DIR__", "__FILE__"].into_iter().any(has);
+    if !is_relative {
         return Some(path.to_owned());
     }
+    // Each call of `dirname` goes one step up.
     let path = "../".repeat(before.matches("dirname").count() + after.matches("dirname").count()) + path;
-    // From the file itself, the first step up leads to its folder.
+    // `__FILE__` is the file itself, so the first step up only reaches the file's own folder.
     let path = if has("__FILE__") { path.strip_prefix("../")? } else { &path };
     Some(if path.starts_with("../") { path.to_owned() } else { format!("./{}", path.trim_start_matches("./")) })
 }
 
 fn python<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
     let module = import.child_by_field_name("module_name").map_or("", |it| source(it, text));
-    let prefix = match module.len() - module.trim_start_matches('.').len() {
+    let leading_dots = module.len() - module.trim_start_matches('.').len();
+    let prefix = match leading_dots {
         0 => String::new(),
         1 => "./".to_owned(),
         dots => "../".repeat((dots - 1).min(TARGET_BYTES_MAX)),
@@ -131,6 +143,7 @@ fn python<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
             Target { path: join(&prefix, name), name: (!module.is_empty()).then_some(name), node },
         );
     }
+    // `from a import *` lists no name, and imports the whole module.
     if targets.is_empty() {
         targets.push(Target { path: prefix, name: None, node: import });
     }
@@ -148,6 +161,7 @@ fn rust<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>
                 for child in node.named_children(&mut node.walk()).filter(|it| !it.is_extra() && !it.is_error()) {
                     bounds::push(&mut pending, (child, prefix.clone()));
                 }
+                // `pending` is a stack, so reversing the new entries keeps the targets in the order of the source.
                 pending[before..].reverse();
             }
             "scoped_use_list" => {
@@ -173,10 +187,11 @@ pub(super) fn from_file(path: String, modules: &[&str]) -> String {
     if modules.is_empty() || !matches!(parts[0], "self" | "super") {
         return path;
     }
-    let up = parts.iter().take_while(|it| **it == "super").count();
-    match modules.len().checked_sub(up) {
+    let super_count = parts.iter().take_while(|it| **it == "super").count();
+    // Each `super` leaves one inline module. Any further `super` leaves the file, and stays in the path.
+    match modules.len().checked_sub(super_count) {
         Some(kept) => {
-            let inner = modules[..kept].iter().take(TARGET_BYTES_MAX).chain(&parts[up..]);
+            let inner = modules[..kept].iter().take(TARGET_BYTES_MAX).chain(&parts[super_count..]);
             inner.fold("self".to_owned(), |path, part| join(&path, part))
         }
         None => parts[modules.len()..].join("/"),

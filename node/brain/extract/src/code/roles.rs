@@ -1,25 +1,30 @@
-//! Corrects the role of a name where its place in the grammar does not decide it.
+//! Handles the cases in which the rules of the module `grammar` give a name the wrong role.
+//!
+//! A *role* says what a name does where it stands: it defines a symbol, binds a variable, uses a symbol, and so on. The
+//! rules look only at the syntax nodes above the name. `walk` calls this module to look at the text as well.
 
 use redlatch_brain_model::SymbolKind::{Constant, Function};
 use tree_sitter::Node;
 
 use super::grammar::{Language, Role};
 
-/// A name and what surrounds it.
+/// A name, with all text of the file before and after it, and the syntax nodes around it.
 pub(super) struct Place<'t> {
     pub(super) before: &'t str,
     pub(super) name: &'t str,
     pub(super) after: &'t str,
     pub(super) parent: Node<'t>,
-    /// The node that has given the role.
+    /// The node whose rule gave the name its role: the parent or, inside a pattern, a node further up.
     pub(super) owner: Node<'t>,
 }
 
+/// Returns the corrected role of the name at `place`, or `role` if no special case applies.
 pub(super) fn correct(language: Language, role: Role, place: &Place<'_>) -> Role {
     let Place { before, name, after, parent, owner } = place;
     let is_capital = name.starts_with(char::is_uppercase);
     match (language, role) {
-        // Without a type, this is a constructor or destructor in its class, or a macro such as `TEST(a, b) {}`.
+        // A function without a return type is a constructor or destructor inside its class, or a macro such as
+        // `TEST(a, b) {}`. Its name refers to the class or macro, and defines nothing.
         (Language::Cpp, Role::Defines(Function) | Role::Declared)
             if matches!(parent.kind(), "function_declarator" | "destructor_name")
                 && !before.ends_with("::~")
@@ -29,13 +34,16 @@ pub(super) fn correct(language: Language, role: Role, place: &Place<'_>) -> Role
         }
         // The parameter of a record often has the name of its type, and must not hide the type.
         (Language::CSharp, Role::Bound) if is_capital => Role::Ignored,
+        // In Ruby, the first letter tells a constant from a variable.
         (Language::Ruby, Role::Declared) if is_capital => Role::Defines(Constant),
         (Language::Ruby, Role::Declared) => Role::Bound,
-        // No field tells a name from its value.
+        // These grammars have no field that separates a declared name from its value. A name after `=` is the value.
         (Language::Kotlin | Language::Php, _) if before.trim_end().ends_with('=') => Role::Plain,
         (Language::Kotlin, _) => match parent.kind() {
+            // The declared name is nested in a `variable_declaration`, so a direct child declares nothing.
             "property_declaration" => Role::Plain,
             "variable_declaration" if role == Role::Plain => Role::Bound,
+            // The label of a named argument, as in `f(size = 1)`.
             "value_argument" if after.trim_start().starts_with('=') => Role::Ignored,
             _ => role,
         },
@@ -43,7 +51,8 @@ pub(super) fn correct(language: Language, role: Role, place: &Place<'_>) -> Role
     }
 }
 
-/// The role of Ruby's `:name` among the arguments of `method`. It often names a method, as in `send(:name)`.
+/// The role of Ruby's `:name` as an argument of `method`. `is_first` says whether it is the first argument. Unless the
+/// call defines a method, the symbol counts as a use, because it often refers to a method, as in `send(:name)`.
 pub(super) fn of_symbol(method: &str, is_first: bool) -> Role {
     match method {
         "attr_reader" | "attr_writer" | "attr_accessor" => Role::Defines(Function),

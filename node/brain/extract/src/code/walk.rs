@@ -1,4 +1,9 @@
-//! Collects symbols, references and imports in one pass over a tree. The depth of the tree needs no stack.
+//! Collects a source file's symbols (definitions), references (used names) and imports in one pass over its syntax
+//! tree.
+//! The walk does not recurse, so a deep tree cannot overflow the stack.
+//!
+//! The module `grammar` gives each node a *class* by its kind, and a *role* by its place in its parent. The *owner* of
+//! a node is the ancestor whose rule gave that role. For example, a function definition owns the function's name.
 //!
 //! Scopes are approximate: a name that a function binds anywhere is local in the whole outermost function.
 
@@ -12,11 +17,12 @@ use super::imports::{self, source};
 use super::roles::{self, Place};
 use crate::bounds::{self, TARGET_BYTES_MAX, line_after, one_line};
 
-/// How far a signature reaches, and how far above a definition its comment may begin.
+/// The most bytes that are read for a signature, and that are searched above a definition for its comment.
 const HEAD_BYTES_MAX: usize = 4096;
-/// A signature begins with its line, to include `export` or a type, unless the definition begins further right.
+/// A signature normally begins at the start of its line, so that it includes `export` or a type. If the definition
+/// begins to the right of this column, the signature begins with the definition itself.
 const SIGNATURE_COLUMN_MAX: usize = 60;
-/// How many nodes of the path a search looks at, so that a deep tree stays cheap.
+/// The most ancestors of a node that a search looks at, so that a deep tree stays cheap.
 const DEPTH_MAX: usize = 16;
 static UNKNOWN: Kind = Kind { class: Class::Other, places: Vec::new() };
 
@@ -26,7 +32,7 @@ struct Frame<'t> {
     node: Node<'t>,
     kind: &'static Kind,
     role: Role,
-    /// The node that has given the role.
+    /// The node whose rule gave `role`. If no rule did, this is `node` itself.
     owner: Node<'t>,
 }
 
@@ -51,20 +57,27 @@ struct Walk<'t> {
     language: Language,
     kinds: &'static [Kind],
     text: &'t str,
+    /// The ancestors of the cursor's node, from the root to its parent.
     path: Vec<Frame<'t>>,
-    /// How many functions and bodies of types are around the cursor.
+    /// How many functions are around the cursor.
     functions: usize,
+    /// How many bodies of types are around the cursor.
     bodies: usize,
+    /// The names of Rust's inline modules around the cursor.
     modules: Vec<&'t str>,
+    /// The scope of the outermost function around the cursor.
     function: Scope<'t>,
     file: Scope<'t>,
+    /// The names that are known to be references, with their lines.
     uses: Vec<(&'t str, u32)>,
     /// The classes that the attributes of C# may mean.
     attributes: Vec<(String, u32)>,
+    /// The result so far.
     read: Extraction,
 }
 
-/// `hidden` are used names that the parser has not seen, with their rows.
+/// Walks `tree`, which was parsed from `text`. `hidden` lists the macros of C++ that were blanked out before the parse,
+/// with their rows. They are added to the references.
 pub(super) fn read(language: Language, tree: &Tree, text: &str, hidden: &[(&str, usize)]) -> Extraction {
     let mut walk = Walk {
         language,
@@ -116,7 +129,8 @@ impl<'t> Walk<'t> {
         self.kinds.get(usize::from(node.kind_id())).unwrap_or(&UNKNOWN)
     }
 
-    /// The role of the cursor's node, and the node that gives it.
+    /// The role and the owner of the cursor's node. Inside a pattern, a node without a rule of its own inherits both
+    /// from the pattern. Returns `None` if no rule applies.
     fn role(&self, cursor: &TreeCursor<'t>) -> Option<(Role, Node<'t>)> {
         let parent = self.path.last().filter(|it| !it.kind.places.is_empty())?;
         let field = cursor.field_id();
@@ -146,7 +160,9 @@ impl<'t> Walk<'t> {
                 self.import(imports::loaded(node, self.text).unwrap_or_default(), node);
                 return Some(frame);
             }
+            // A symbol of Ruby is recorded only if it is the argument of a call.
             (Class::Symbol, Role::Plain) => self.record_name(self.as_argument(frame)?),
+            // `a.b = function () {}` defines `b`.
             (_, Role::Assigned) if self.assigns_function(owner) && node.kind() == "member_expression" => {
                 self.define(node.child_by_field_name("property")?, SymbolKind::Function, owner);
             }
@@ -157,6 +173,7 @@ impl<'t> Walk<'t> {
                     self.import(target.path, target.node);
                 }
             }
+            // Rust's `mod name;` imports the file of that module.
             (Class::Namespace, _) if node.child_by_field_name("body").is_none() => {
                 let name = source(node.child_by_field_name("name")?, self.text).trim_start_matches("r#");
                 self.import(imports::from_file(format!("self/{name}"), &self.modules), node);
@@ -202,7 +219,8 @@ impl<'t> Walk<'t> {
         }
     }
 
-    /// Records the file's namespace. C# can nest its parts.
+    /// Records the file's namespace as the import `namespace:a/b`. C# can nest namespaces, so the names of the
+    /// enclosing namespaces come first.
     fn package(&mut self, name: Node<'_>, owner: Node<'_>) {
         let outer = self.path.iter().take(DEPTH_MAX).map(|it| it.node);
         let outer = outer.filter(|it| *it != owner && it.kind_id() == owner.kind_id());
@@ -211,7 +229,8 @@ impl<'t> Walk<'t> {
         self.import(format!("namespace:{path}"), name);
     }
 
-    /// Gives a symbol of Ruby its role, if it is the argument of a call.
+    /// Returns the frame of Ruby's `:name` with the role that it has as the argument of a call. Returns `None` if the
+    /// symbol is not an argument.
     fn as_argument(&self, frame: Frame<'t>) -> Option<Frame<'t>> {
         let [call, arguments] = self.path.last_chunk::<2>()?.map(|it| it.node);
         let method = source(call.child_by_field_name("method")?, self.text);
@@ -223,6 +242,7 @@ impl<'t> Walk<'t> {
         value(owner).is_some_and(|it| self.kind(it).class == Class::Scope)
     }
 
+    /// Records a name as a definition, a variable, a reference or an import, depending on its role and class.
     fn record_name(&mut self, frame: Frame<'t>) {
         let Frame { node, role, owner, .. } = frame;
         let name = bare(node, self.text);
@@ -247,10 +267,12 @@ impl<'t> Walk<'t> {
                 self.attributes.push((format!("{name}Attribute"), line(node)));
             }
             (Role::Used, _) | (_, Class::TypeName) => self.uses.push(used),
-            // A pattern of Rust names constants and variants too.
+            // In a pattern or macro of Rust, a capitalized name is a constant, type or variant, and not a variable.
             (Role::Bound | Role::Token, _) if is_capital && self.language == Language::Rust => self.uses.push(used),
             (Role::Bound, _) => self.bind(name, owner),
             (Role::Declared, _) => self.declare(name, frame),
+            // Tokens have no structure, so the text decides. In `a::b`, only `b` is a reference. In `a.b`, `b` is a
+            // reference only if it is called.
             (Role::Token, _) if after.starts_with("::") && !is_call => {}
             (Role::Token, _) if before.ends_with("::") => self.uses.push(used),
             (Role::Token, _) if before.ends_with('.') && !before.ends_with("..") => {
@@ -260,7 +282,8 @@ impl<'t> Walk<'t> {
             _ if self.language.is_script() && matches!(name, "require" | "import") => {
                 self.import(quoted_argument(after).unwrap_or_default().to_owned(), node);
             }
-            // In `let a = a()` the call comes before the variable.
+            // A call is a reference unless a local variable of that name is already declared. In `let a = a()` the
+            // declaration has not ended yet, so the call is a reference.
             _ if is_call => {
                 let is_local = self.function.variables.get(name).is_some_and(|end| *end <= node.start_byte());
                 if !is_local {
@@ -271,12 +294,15 @@ impl<'t> Walk<'t> {
         }
     }
 
+    /// Records `name` as a variable of the current scope.
     fn bind(&mut self, name: &'t str, owner: Node<'_>) {
-        // The variable of a loop or an arm is visible before its owner ends.
+        // If the owner has a body, as a loop does, the variable is visible from the start of that body.
         let end = owner.child_by_field_name("body").map_or(owner.end_byte(), |it| it.start_byte());
         self.scope().variables.entry(name).or_insert(end);
     }
 
+    /// Records a declared name. `const a = require(…)` uses `a`, and a local variable or a field is only bound. Any
+    /// other declaration defines a symbol.
     fn declare(&mut self, name: &'t str, Frame { node, owner, .. }: Frame<'t>) {
         let is_prototype = self.path.last().is_some_and(|it| it.node.kind() == "function_declarator");
         let is_field = self.bodies > 0 && !is_prototype && !name.starts_with(char::is_uppercase);
@@ -291,6 +317,8 @@ impl<'t> Walk<'t> {
         }
     }
 
+    /// Adds the symbol that `owner` defines. Its lines include the comments above it and, in C++, its `template`
+    /// clause.
     fn define(&mut self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) {
         if self.read.symbols.len() > bounds::ITEMS_MAX || name.byte_range().is_empty() {
             return;
@@ -299,7 +327,7 @@ impl<'t> Walk<'t> {
         let parent = self.path.iter().rev().take(DEPTH_MAX).map(|it| it.node).skip_while(|it| *it != owner).nth(1);
         let whole = parent.filter(|it| it.kind() == "template_declaration").unwrap_or(owner);
         let first = line_after(whole.start_position().row.saturating_sub(self.preamble_lines(whole)));
-        // A directive of C includes its line break.
+        // A directive of C includes its line break, so it ends in column 0 of the next line. Leave that line out.
         let last = line_after(end.row.saturating_sub(usize::from(end.column == 0)));
         self.read.symbols.push(Symbol {
             name: bare(name, self.text).to_owned(),
@@ -312,19 +340,21 @@ impl<'t> Walk<'t> {
     /// The number of lines with comments, attributes and decorators directly above a definition.
     fn preamble_lines(&self, owner: Node<'_>) -> usize {
         let end = line_start(owner);
-        let left = self.text.get(end..owner.start_byte()).unwrap_or_default();
-        // The lines belong to an outer or earlier definition on the same line.
-        if left.len() > SIGNATURE_COLUMN_MAX || left.contains(['{', '(', ',', ';']) {
+        let before_on_line = self.text.get(end..owner.start_byte()).unwrap_or_default();
+        // If other code precedes the definition on its line, the lines above belong to that code.
+        if before_on_line.len() > SIGNATURE_COLUMN_MAX || before_on_line.contains(['{', '(', ',', ';']) {
             return 0;
         }
         let above = self.text.get(self.text.floor_char_boundary(end.saturating_sub(HEAD_BYTES_MAX))..end);
-        let beginnings = self.language.rules().preamble;
-        let belongs = |line: &&str| matches!(*line, "*" | "#") || beginnings.iter().any(|it| line.starts_with(it));
-        above.unwrap_or_default().lines().rev().map(str::trim).take_while(belongs).count()
+        let prefixes = self.language.rules().preamble;
+        let is_preamble = |line: &&str| matches!(*line, "*" | "#") || prefixes.iter().any(|it| line.starts_with(it));
+        above.unwrap_or_default().lines().rev().map(str::trim).take_while(is_preamble).count()
     }
 
+    /// The text of a definition up to its body, on one line. A definition without a body is cut after its first line,
+    /// unless it is a function.
     fn signature(&self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) -> String {
-        // Annotations can be longer than a signature.
+        // Annotations could fill the whole signature. If the definition begins with one, start at the name's line.
         let annotation = match self.language {
             Language::CSharp => '[',
             Language::Php => '#',
@@ -335,7 +365,7 @@ impl<'t> Walk<'t> {
             if first.start_position().column <= SIGNATURE_COLUMN_MAX { line_start(first) } else { first.start_byte() };
         let body = match self.language {
             Language::Kotlin => owner.named_children(&mut owner.walk()).find(|it| it.kind().ends_with("_body")),
-            // Comments before the first statement are outside the body.
+            // Ruby's grammar puts comments before the first statement outside the body, so they end the signature too.
             Language::Ruby => {
                 owner.children(&mut owner.walk()).find(|it| matches!(it.kind(), "comment" | "body_statement" | "end"))
             }
@@ -370,7 +400,7 @@ fn line_start(node: Node<'_>) -> usize {
     node.start_byte().saturating_sub(node.start_position().column)
 }
 
-/// `a` for text that begins with `("a")`.
+/// Returns `a` if `call` begins with `("a")` or `("a",`. Returns `None` if the first argument is not a plain string.
 fn quoted_argument(call: &str) -> Option<&str> {
     let call = &call[..call.floor_char_boundary(TARGET_BYTES_MAX)];
     let (argument, rest) = call.strip_prefix('(')?.trim_start().strip_prefix(['"', '\''])?.split_once(['"', '\''])?;

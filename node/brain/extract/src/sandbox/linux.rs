@@ -1,4 +1,7 @@
-//! Landlock and seccomp. The filter lists what is allowed; every other call fails with *operation not permitted*.
+//! The Linux parts of the parser's sandbox: Landlock restricts access to files, and seccomp restricts system calls.
+//!
+//! The seccomp filter lists the allowed calls. Every other call fails with *operation not permitted*. A child that will
+//! execute a *program*, which is `pdftotext`, gets the additional files and calls that the program needs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -76,14 +79,16 @@ const LOADING: &[i64] = &[
     libc::SYS_stat,
 ];
 
-/// The calls that open a file, with the position of their flags.
+/// The calls that open a file, each with the index of the argument that holds its flags.
 const OPENING: &[(i64, u8)] = &[
     (libc::SYS_openat, 2),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_open, 1),
 ];
 
-/// Returns whether the kernel enforces the rules. The seccomp filter denies what Landlock ABI 1 cannot.
+/// Denies access to all files, except that `program` and its libraries and data stay readable. Returns whether the
+/// kernel enforces the rules. Partial enforcement is enough, because the seccomp filter denies what Landlock ABI 1
+/// cannot.
 pub(super) fn restrict_files(program: Option<&Path>) -> Result<bool, RulesetError> {
     let readable = program.into_iter().flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
     let status = Ruleset::default()
@@ -104,14 +109,17 @@ fn filter(runs_program: bool) -> Result<BpfProgram, BackendError> {
             SeccompCondition::new(argument, SeccompCmpArgLen::Dword, comparison, value.unsigned_abs().into())?;
         SeccompRule::new(vec![condition]).map(|it| vec![it])
     };
+    // An empty list of rules allows the call with any arguments.
     let mut allowed: BTreeMap<_, _> = COMPUTING.iter().map(|it| (*it, Vec::new())).collect();
-    // Argument 1 is the command. Some above F_GETFL, such as F_SETOWN, can direct signals at other processes.
+    // Allow `fcntl` only if its command (argument 1) is at most F_GETFL. Some higher commands, such as F_SETOWN, can
+    // direct signals at other processes.
     allowed.insert(libc::SYS_fcntl, only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?);
     if runs_program {
         allowed.extend(LOADING.iter().map(|it| (*it, Vec::new())));
         let writing = (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC).unsigned_abs();
-        for (call, flags) in OPENING {
-            allowed.insert(*call, only_if(*flags, SeccompCmpOp::MaskedEq(writing.into()), 0)?);
+        // A file may be opened only if none of the writing flags is set.
+        for (call, flags_argument) in OPENING {
+            allowed.insert(*call, only_if(*flags_argument, SeccompCmpOp::MaskedEq(writing.into()), 0)?);
         }
     }
     let refused = SeccompAction::Errno(libc::EPERM.unsigned_abs());

@@ -1,4 +1,9 @@
-//! Asks the snapshot of each task's parent, and scores the answers of the brain and of the baselines.
+//! The benchmark of quality: asks the brain about past commits, and scores its answers.
+//!
+//! A *task* is a past commit, and its *subject* is the first line of its message. The questions go to the snapshot of
+//! the commit's parent, so the brain cannot see the solution. The right answer is the source files that the commit
+//! modified. Simpler methods, the *baselines*, get the same questions: ripgrep, BM25 (ranking by words alone) and
+//! co-change (ranking by how often files changed together). Each question with its scores is a *sample*.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +22,14 @@ use crate::snapshot::{self, FileId, Snapshot};
 use crate::view::View;
 use crate::words;
 
+/// How many of the best files of a `seek` are scored.
 const SEEK_FILES: u32 = 5;
+/// How many of the best files of an `impact` are scored.
 const IMPACT_FILES: usize = 10;
-/// So that one large deletion does not decide the result.
+/// The most questions about deleted symbols for one task, so that one large deletion does not decide the result.
 const DELETED_PER_TASK: usize = 3;
 
-/// What a sample has asked.
+/// The kind of question that a sample asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Question {
@@ -41,28 +48,28 @@ pub enum Question {
 pub struct Sample {
     /// The kind of the question.
     pub question: Question,
-    /// The task. The snapshot of its parent has answered.
+    /// The task's commit. The answer comes from the snapshot of its parent.
     pub commit: String,
-    /// The words or the file.
+    /// The words of a `seek`, or the file of an `impact`.
     pub input: String,
     /// The right files.
     pub expected: Vec<String>,
-    /// The brain's first source files, even if it has abstained.
+    /// The source files that the brain ranked highest, even if it abstained.
     pub found: Vec<String>,
     /// The brain's verdict.
     pub verdict: Verdict,
-    /// The hit rate beside the verdict, in percent.
+    /// The hit rate that the answer printed with its verdict, in percent.
     #[serde(default)]
     pub printed_rate: Option<u32>,
-    /// 0 to 1. Abstaining gives 1 if there is no right file, and else 0.
+    /// The brain's score, from 0 to 1. Abstaining scores 1 if there is no right file, and otherwise 0.
     pub score: f64,
     /// The score of BM25 alone, or for an impact that of co-change alone.
     pub baseline: Option<f64>,
     /// The score of ripgrep, if it is installed.
     pub ripgrep: Option<f64>,
-    /// Whether the first five hits of `seek`, with documents and other files, have a right file.
+    /// Whether a right file is among the first five hits as `seek` shows them, including documents and other files.
     pub is_shown: bool,
-    /// Whether the subject has a compound name that the parent defines.
+    /// Whether the subject contains a compound name, such as `open_file`, that the parent commit defines.
     pub is_findable: bool,
     /// For an impact: the share of all source files that its references reach.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +81,7 @@ pub struct Sample {
 pub struct Run {
     /// The clone's name.
     pub name: String,
-    /// Its newest commit that counts.
+    /// The newest commit that the benchmark looked at.
     pub commit: String,
     /// The number of files in the last snapshot.
     pub files: usize,
@@ -83,17 +90,21 @@ pub struct Run {
 }
 
 impl Bench<'_> {
-    /// Runs the newest `count` tasks. The subjects of `unrelated` are questions without an answer.
+    /// Runs the newest `count` tasks. `unrelated` is a clone of another project. Its subjects are asked too, as
+    /// questions on which the brain should abstain.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if a clone has no task, or if both share one. Failures of `rg` and of an ingest.
+    /// [`Error::Invalid`] if a clone has no task, or if the two clones share history. Failures of `rg` and of an
+    /// ingest.
     pub fn quality(&self, name: &str, count: usize, unrelated: Option<&Bench<'_>>) -> Result<Run, Error> {
         let tasks = tasks::newest(self.repository, self.head, count)?;
-        let foreign = match unrelated {
+        let unrelated_tasks = match unrelated {
             Some(other) => tasks::newest(other.repository, other.head, count)?,
             None => Vec::new(),
         };
-        if let Some(shared) = foreign.first().filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok()) {
+        if let Some(shared) =
+            unrelated_tasks.first().filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok())
+        {
             return Err(Error::Invalid(format!(
                 "{name} and the unrelated clone both have the commit {}: name another project",
                 shared.commit
@@ -102,7 +113,7 @@ impl Bench<'_> {
         let mut ripgrep = Ripgrep::new()?;
         let mut samples = Vec::new();
         let mut previous = None;
-        let mut asked = BTreeSet::new();
+        let mut asked_names = BTreeSet::new();
         for (done, task) in tasks.iter().enumerate() {
             (self.progress)(done, tasks.len());
             let (snapshot, _) = self.ingest(task.parent, &Paths::all(), previous.as_ref())?;
@@ -113,9 +124,9 @@ impl Bench<'_> {
             samples.push(exam.subject()?);
             samples.extend(exam.impact()?);
             if let Some(previous) = &previous {
-                samples.extend(exam.deleted(previous, &mut asked)?);
+                samples.extend(exam.deleted(previous, &mut asked_names)?);
             }
-            if let Some(other) = foreign.get(done) {
+            if let Some(other) = unrelated_tasks.get(done) {
                 samples.push(exam.seek(Question::Unrelated, &other.subject, &[])?);
             }
             previous = Some(snapshot);
@@ -138,6 +149,7 @@ impl Exam<'_> {
         paths.filter(|it| is_source(it)).take(count).map(str::to_owned).collect()
     }
 
+    /// The source files that rank highest for `words` under `weights`.
     fn best(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
         Ok(self.first_sources(self.view.ranking(words, weights)?, SEEK_FILES as usize))
     }
@@ -166,18 +178,19 @@ impl Exam<'_> {
         })
     }
 
+    /// Asks `seek` with the task's subject, and adds the scores of BM25 and ripgrep.
     fn subject(&self) -> Result<Sample, Error> {
         let Task { subject, modified, .. } = self.task;
-        let by_words = self.best(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
-        let by_matches = self
+        let is_bm25_right = self.best(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
+        let is_ripgrep_right = self
             .ripgrep
             .ranking(subject)?
             .iter()
             .take(SEEK_FILES as usize)
             .any(|path| modified.iter().any(|it| it == path));
         Ok(Sample {
-            baseline: Some(by_words.into()),
-            ripgrep: self.ripgrep.is_installed.then_some(by_matches.into()),
+            baseline: Some(is_bm25_right.into()),
+            ripgrep: self.ripgrep.is_installed.then_some(is_ripgrep_right.into()),
             is_findable: self.is_findable()?,
             ..self.seek(Question::Subject, subject, modified)?
         })
@@ -195,7 +208,10 @@ impl Exam<'_> {
         Ok(false)
     }
 
-    /// The commit's id chooses the given file, so neither code nor tests are preferred.
+    /// Asks for the impact of one modified file, and expects the task's other modified files. Returns `None` if there
+    /// is no other file, or if the snapshot lacks the chosen file.
+    ///
+    /// A hash of the commit's id chooses the file, so that neither code nor tests are preferred.
     fn impact(&self) -> Result<Option<Sample>, Error> {
         let commit = self.task.commit.to_string();
         let mut expected = self.task.modified.clone();
@@ -206,7 +222,7 @@ impl Exam<'_> {
         let by_history = self.first_sources(self.view.related(file, &Weights::CO_CHANGE)?, IMPACT_FILES);
         let recall =
             |found: &[String]| expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64;
-        // Only what the usual answer lists can count. It shows its tests first, and the scores give the rank.
+        // Score only the hits of a default answer. That answer lists tests first, so sort the hits by score.
         let answer = self.view.impact(&Impact { target: input.clone(), limit: None })?;
         let verdict = answer.verdict;
         let mut hits = answer.hits;
@@ -214,7 +230,7 @@ impl Exam<'_> {
         hits.sort_by_key(|it| std::cmp::Reverse(it.score));
         let found = Vec::from_iter(hits.into_iter().take(IMPACT_FILES).map(|it| it.anchor.path));
         let sources = self.view.snapshot.files().iter().filter(|it| is_source(&it.path)).count();
-        // A test reaches next to nothing, and would flatter the median.
+        // Leave tests out of `reached`: almost nothing depends on a test, so the median would look too good.
         let is_test = self.view.snapshot.files()[file].role == Role::Test;
         let reached = if is_test { None } else { Some(self.view.reached_sources(file)?) };
         Ok(Some(Sample {
@@ -234,14 +250,15 @@ impl Exam<'_> {
         }))
     }
 
-    /// Asks for functions and types of the `previous` snapshot that no source file has any more.
-    fn deleted(&self, previous: &Snapshot, asked: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
+    /// Asks `seek` for functions and types that the `previous` snapshot defined, and that no source file mentions any
+    /// more. The brain should abstain. `asked_names` keeps a name from being asked twice in one run.
+    fn deleted(&self, previous: &Snapshot, asked_names: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
         let snapshot = self.view.snapshot;
         let mut samples = Vec::new();
         for (id, file) in previous.files().iter().enumerate().filter(|(_, file)| is_source(&file.path)) {
-            let kept = match snapshot.find(&file.path) {
-                Some(now) if snapshot.files()[now].blob == file.blob => continue,
-                Some(now) => snapshot.extraction(now)?.symbols,
+            let current_symbols = match snapshot.find(&file.path) {
+                Some(current_id) if snapshot.files()[current_id].blob == file.blob => continue,
+                Some(current_id) => snapshot.extraction(current_id)?.symbols,
                 None => Vec::new(),
             };
             for symbol in previous.extraction(id)?.symbols {
@@ -249,13 +266,13 @@ impl Exam<'_> {
                 if samples.len() < DELETED_PER_TASK
                     && matches!(symbol.kind, SymbolKind::Function | SymbolKind::Type)
                     && words::identifiers(&name).eq([name.as_str()])
-                    && !asked.contains(&name)
-                    && kept.iter().all(|it| it.name != name)
+                    && !asked_names.contains(&name)
+                    && current_symbols.iter().all(|it| it.name != name)
                     && snapshot.definitions(&name)?.is_empty()
                     && !self.ripgrep.has(&name)?
                 {
                     samples.push(self.seek(Question::Deleted, &name, &[])?);
-                    asked.insert(name);
+                    asked_names.insert(name);
                 }
             }
         }

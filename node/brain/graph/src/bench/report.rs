@@ -1,4 +1,8 @@
-//! Turns the samples of runs into rows and gates.
+//! Summarizes the benchmark of quality as two tables.
+//!
+//! A *run* has the *samples* of one clone, and a sample is one question with its scores. In the first table, each row
+//! has one statistic over the samples. The second table has the *gates*: targets that the result meets or misses. They
+//! are unrelated to git gates and release gates.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,6 +27,7 @@ pub struct Gate {
 }
 
 impl Gate {
+    /// `result` is the measured value as text, and whether it meets the target. It is `None` if nothing was measured.
     pub(super) fn new(measure: &str, target: &str, result: Option<(String, bool)>) -> Gate {
         let (measured, met) = result.unzip();
         Gate { measure: measure.to_owned(), measured: measured.unwrap_or_default(), target: target.to_owned(), met }
@@ -52,7 +57,7 @@ pub(super) fn write_table(f: &mut fmt::Formatter<'_>, headings: &[&str], mut row
     Ok(())
 }
 
-/// One measure for each clone, and last for all of them if there are several.
+/// One measure, with an estimate for each clone. If there are several clones, a last estimate covers all of them.
 #[derive(Debug, Serialize)]
 pub struct Row {
     /// What is measured.
@@ -73,6 +78,7 @@ pub struct Report {
 }
 
 type Samples<'a> = [&'a Sample];
+/// The name of a row, and the function that computes its estimate.
 type Measure = (&'static str, fn(&Samples<'_>) -> Option<Estimate>);
 
 const MEASURES: [Measure; 20] = [
@@ -116,6 +122,7 @@ fn abstains(sample: &Sample) -> bool {
     sample.verdict == Verdict::Abstain
 }
 
+/// Whether the brain gave the verdict `act` although it showed no right file.
 fn is_wrong_act(sample: &Sample) -> bool {
     sample.verdict == Verdict::Act && !sample.is_shown
 }
@@ -136,10 +143,10 @@ fn wrong_among_acts(all: &Samples<'_>) -> Option<Estimate> {
     share(seeks(all).filter(|it| it.verdict == Verdict::Act).map(is_wrong_act))
 }
 
-/// By how much the rate beside a verdict has promised more than the tasks then got.
+/// How far the hit rate printed with `verdict` exceeds the share of those answers that really showed a right file.
 fn bias(all: &Samples<'_>, verdict: Verdict) -> Option<Estimate> {
-    let given = asked(all, Question::Subject).filter(|it| it.verdict == verdict);
-    mean(given.filter_map(|it| Some(f64::from(it.printed_rate?) / 100.0 - f64::from(it.is_shown))))
+    let with_verdict = asked(all, Question::Subject).filter(|it| it.verdict == verdict);
+    mean(with_verdict.filter_map(|it| Some(f64::from(it.printed_rate?) / 100.0 - f64::from(it.is_shown))))
 }
 
 /// By how much the brain beats the baseline.
@@ -148,7 +155,8 @@ fn lead(all: &Samples<'_>, question: Question) -> Option<Estimate> {
 }
 
 impl Report {
-    /// Judges `runs`. `earlier` has the runs of another build, if there are any.
+    /// Computes the rows and gates of `runs`. `earlier` has the runs of another build to compare with, and may be
+    /// empty.
     pub fn new(runs: Vec<Run>, earlier: &[Run]) -> Report {
         let all: Vec<&Sample> = runs.iter().flat_map(|it| &it.samples).collect();
         let mut columns: Vec<Vec<&Sample>> = runs.iter().map(|it| it.samples.iter().collect()).collect();
@@ -159,12 +167,12 @@ impl Report {
             |(measure, estimate): Measure| Row { measure, estimates: columns.iter().map(|it| estimate(it)).collect() };
         let rows = MEASURES.map(row).into();
 
-        // Sums of fractions are not exact.
+        // Allow a tiny tolerance, because sums of floating-point fractions are not exact.
         let at_least =
             |estimate: Option<Estimate>, bound: f64| estimate.map(|it| (it.to_string(), it.value >= bound - 1e-9));
         let at_most = |estimate: Option<Estimate>, bound: f64| estimate.map(|it| (it.to_string(), it.value <= bound));
         let abstained = |question| share(asked(&all, question).map(abstains));
-        let wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
+        let abstains_wrongly = abstained(Question::Subject).map(|it| (it.to_string(), it.value < 7.0));
         let hits = share(asked(&all, Question::Subject).map(is_hit));
         let tasks = asked(&all, Question::Subject).count();
         let unfindable = asked(&all, Question::Deleted).chain(asked(&all, Question::Unrelated));
@@ -178,7 +186,7 @@ impl Report {
             Gate::new("median impact reaches", "at most 15", at_most(reached(&all), 15.0)),
             Gate::new("seek, top five", "at least 83", at_least(hits, 83.0)),
             Gate::new("abstains on unrelated subjects", "at least 90", at_least(abstained(Question::Unrelated), 90.0)),
-            Gate::new("abstains wrongly", "below 7", wrongly),
+            Gate::new("abstains wrongly", "below 7", abstains_wrongly),
             Gate::new("wrong among the act answers", "at most 3", at_most(wrong_among_acts(&all), 3.0)),
         ];
         gates.extend(regressions(&all, earlier));
@@ -186,7 +194,8 @@ impl Report {
     }
 }
 
-/// Compares the questions that both builds were asked. A loss is significant if its whole interval is below zero.
+/// The gates that compare this build with an earlier one, on the questions that both were asked. Such a gate is missed
+/// only for a significant loss, which means that the whole confidence interval of the gain is below zero.
 fn regressions(all: &Samples<'_>, earlier: &[Run]) -> Vec<Gate> {
     let earlier: BTreeMap<_, _> =
         earlier.iter().flat_map(|it| &it.samples).map(|it| ((it.question, &it.commit, &it.input), it)).collect();

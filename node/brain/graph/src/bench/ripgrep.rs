@@ -1,4 +1,5 @@
-//! The baseline: the program `rg` on a copy of a snapshot's files.
+//! The plain text search with which the benchmark compares the brain: the program `rg`, run on a copy of a snapshot's
+//! files.
 //!
 //! The copy is one flat folder with numbers as names. So no path of the repository reaches the file system.
 
@@ -15,15 +16,17 @@ use crate::git::{Blob, ObjectId, Repository};
 use crate::snapshot::File;
 use crate::words;
 
-/// A person would not search for these words, or for shorter ones.
+/// Words that are left out of a search, because a person would not search for them. Words of one or two letters are
+/// left out too.
 const FILLERS: [&str; 12] = ["and", "are", "for", "from", "into", "not", "that", "the", "this", "when", "with", "use"];
 
 pub(super) struct Ripgrep {
     folder: TempDir,
     /// For each path, the number of its copy and its blob.
     copies: BTreeMap<String, (usize, ObjectId)>,
+    /// How many copies have been written. It gives each new path an unused number.
     written: usize,
-    /// Without the program, the benchmark leaves this baseline out.
+    /// Whether `rg` is installed. If it is not, the benchmark leaves out the comparison with it.
     pub(super) is_installed: bool,
 }
 
@@ -43,9 +46,9 @@ impl Ripgrep {
         repository: &Repository,
         files: impl Iterator<Item = &'a File>,
     ) -> Result<(), Error> {
-        let mut old = std::mem::take(&mut self.copies);
+        let mut previous_copies = std::mem::take(&mut self.copies);
         for file in files {
-            let number = match old.remove(&file.path) {
+            let number = match previous_copies.remove(&file.path) {
                 Some((number, blob)) if blob == file.blob => number,
                 other => {
                     self.written += 1;
@@ -61,14 +64,14 @@ impl Ripgrep {
             };
             self.copies.insert(file.path.clone(), (number, file.blob));
         }
-        for (number, _) in old.into_values() {
+        for (number, _) in previous_copies.into_values() {
             let copy = self.folder.path().join(number.to_string());
             fs::remove_file(copy).map_err(Error::io("remove a temporary file"))?;
         }
         Ok(())
     }
 
-    /// Whether any of the files has exactly this text.
+    /// Whether any of the files contains `text`, in the same letter case.
     pub(super) fn has(&self, text: &str) -> Result<bool, Error> {
         for (number, _) in self.copies.values() {
             let bytes =
@@ -97,14 +100,14 @@ impl Ripgrep {
     /// Runs `rg`, which prints the number of matches in each file.
     pub(super) fn search(&self, question: &str) -> Result<String, Error> {
         let all: Vec<&str> = words::identifiers(question).collect();
-        let telling: Vec<&str> =
+        let meaningful: Vec<&str> =
             all.iter().copied().filter(|it| it.len() > 2 && !FILLERS.contains(&it.to_lowercase().as_str())).collect();
         if !self.is_installed || all.is_empty() || self.copies.is_empty() {
             return Ok(String::new());
         }
         let mut rg = Command::new("rg");
         rg.args(["--no-config", "--no-ignore", "--count-matches", "--ignore-case", "--fixed-strings"]);
-        let searched = if telling.is_empty() { all } else { telling };
+        let searched = if meaningful.is_empty() { all } else { meaningful };
         rg.args(searched.into_iter().flat_map(|word| ["-e", word]));
         let failed = Error::io("run rg");
         let output = rg.arg(".").current_dir(self.folder.path()).stdin(Stdio::null()).output().map_err(&failed)?;

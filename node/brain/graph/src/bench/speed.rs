@@ -1,4 +1,7 @@
-//! Times queries as whole processes, and ingests beside parsing alone.
+//! The benchmark of speed. It times each query as a whole process, and compares an ingest with parsing alone.
+//!
+//! The queries are the subject lines of past commits, the *tasks*. A *first* ingest has no previous snapshot to reuse.
+//! A *warm* query finds its snapshot already in the cache. A *gate* is a target for one measure.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,10 +20,10 @@ use crate::git::Blob;
 use crate::ingest::{Paths, Timing, threads};
 use crate::snapshot::Snapshot;
 
-/// Of this many commits of one file, the median counts.
+/// How many commits that change a single file are timed. The median is reported.
 const SMALL_COMMITS: usize = 5;
 
-/// What the benchmark cannot do in its own process, or without a parser.
+/// Steps that the caller supplies, because they need a new process or a parser, which this crate does not link.
 pub struct Programs<'a> {
     /// Runs the program with a query, `seek` or `north`, and its words. All calls share one cache.
     pub query: &'a dyn Fn(&str, &str) -> io::Result<()>,
@@ -41,7 +44,7 @@ pub struct Cost {
     pub history_ms: f64,
     /// The part for resolving references.
     pub references_ms: f64,
-    /// The peak memory of the process and of its running children. Only Linux tells it.
+    /// The peak memory of the process and of its running children. `None` except on Linux.
     pub peak_kib: Option<u64>,
 }
 
@@ -70,13 +73,13 @@ pub struct Speed {
     pub tenth: Cost,
     /// The ingest of a commit that changes one file, if a task is such a commit.
     pub one_file: Option<Cost>,
-    /// Parsing the source files, which are in memory.
+    /// The time for only parsing the source files, after they have been read into memory.
     pub parse_ms: f64,
-    /// Each warm `seek`.
+    /// The time of each warm `seek`.
     pub seek_ms: Vec<f64>,
-    /// Each warm `north`.
+    /// The time of each warm `north`.
     pub north_ms: Vec<f64>,
-    /// `rg` for the same words, if it is installed.
+    /// The time of `rg` for the same words. Empty if `rg` is not installed.
     pub ripgrep_ms: Vec<f64>,
 }
 
@@ -89,6 +92,7 @@ fn timed<T, E>(work: impl FnOnce() -> Result<T, E>) -> Result<f64, E> {
     work().map(|_| millis(began.elapsed()))
 }
 
+/// The sum of the peak memory of a process and of all its running descendants, read from `/proc`.
 fn peak_kib(process: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let own: u64 = status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
@@ -98,7 +102,8 @@ fn peak_kib(process: &str) -> Option<u64> {
 }
 
 impl Bench<'_> {
-    /// Ingests one of `every` files from nothing. The peak memory means something only in a new process.
+    /// Measures a first ingest of every n-th file, where n is `every`. The peak memory covers the whole life of the
+    /// process, so it is meaningful only in a new process.
     pub fn cost(&self, every: usize) -> Result<Cost, Error> {
         let paths = if every > 1 {
             let chosen: BTreeSet<String> =
@@ -118,7 +123,7 @@ impl Bench<'_> {
     pub fn speed(&self, count: usize, programs: &Programs<'_>) -> Result<Speed, Error> {
         let tasks = tasks::newest(self.repository, self.head, count)?;
         let failed = Error::io("run the brain");
-        // This ingest also brings git's files into memory for those that are measured.
+        // This ingest is not timed. It also loads git's files into the system's cache for the timed ingests.
         let (snapshot, _) = self.ingest(self.head, &Paths::all(), None)?;
         let mut ripgrep = Ripgrep::new()?;
         ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| it.outcome.is_read()))?;
@@ -133,6 +138,7 @@ impl Bench<'_> {
             north_ms: Vec::new(),
             ripgrep_ms: Vec::new(),
         };
+        // Run each program once without timing it, to fill the caches.
         (programs.query)("seek", "warm").map_err(&failed)?;
         ripgrep.search("warm")?;
         for (done, task) in tasks.iter().enumerate() {
@@ -171,6 +177,7 @@ impl Bench<'_> {
         Ok(millis(began.elapsed()))
     }
 
+    /// The median cost of ingesting a commit that changes a single file. Returns `None` if no task is such a commit.
     fn one_file(&self, tasks: &[Task], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
         let paths = Paths::all();
         let mut costs = Vec::new();
@@ -195,7 +202,7 @@ impl Speed {
         let medians = percentile(&self.seek_ms, 50).zip(percentile(&self.ripgrep_ms, 50));
         let first = self.first;
         let tenth = self.tenth;
-        let memory = first.peak_kib.zip(tenth.peak_kib).map(|(all, part)| all as f64 / part as f64);
+        let memory_ratio = first.peak_kib.zip(tenth.peak_kib).map(|(all, part)| all as f64 / part as f64);
         vec![
             Gate::new(
                 "warm seek beside rg, median",
@@ -212,7 +219,7 @@ impl Speed {
                 "%",
             ),
             at_most("time at ten times the files", Some(first.total_ms / tenth.total_ms), 12.0, "times"),
-            at_most("memory at ten times the files", memory, 12.0, "times"),
+            at_most("memory at ten times the files", memory_ratio, 12.0, "times"),
         ]
     }
 }

@@ -1,4 +1,7 @@
-//! Estimates with intervals at 95 % confidence. Equal samples give equal intervals.
+//! The statistics of the benchmark: shares, means and medians, each with an interval at 95 % confidence.
+//!
+//! Resampling uses a fixed seed, so the same samples always give the same interval. Without samples, each function
+//! returns `None`.
 
 use std::fmt;
 
@@ -61,7 +64,8 @@ pub(super) fn mean(values: impl Iterator<Item = f64>) -> Option<Estimate> {
     Some(Estimate { value: percent(values.iter().sum()), low: means[tail], high: means[RESAMPLES - 1 - tail], samples })
 }
 
-/// The median of n shares. Its interval reaches √n ranks to each side.
+/// The median of n shares. Its interval runs from √n positions below the median to √n positions above it, in sorted
+/// order.
 pub(super) fn median(shares: impl Iterator<Item = f64>) -> Option<Estimate> {
     let mut sorted = Vec::from_iter(shares.map(|it| 100.0 * it));
     sorted.sort_by(f64::total_cmp);
@@ -81,7 +85,7 @@ pub(super) fn percentile(values: &[f64], percent: usize) -> Option<f64> {
     sorted.get((sorted.len() * percent).div_ceil(100).checked_sub(1)?).copied()
 }
 
-/// SplitMix64.
+/// The pseudo-random generator SplitMix64.
 struct Random(u64);
 
 impl Random {

@@ -1,4 +1,5 @@
-//! Takes tasks from a clone's history.
+//! Selects the benchmark's *tasks* from a clone's history. A task is a past commit that serves as a question with a
+//! known answer. Its *subject* is the first line of the commit message.
 
 use crate::error::Error;
 use crate::git::{ObjectId, Repository};
@@ -12,7 +13,7 @@ const BATCH: usize = 250;
 pub struct Task {
     /// The commit.
     pub commit: ObjectId,
-    /// Its parent, which the brain may read.
+    /// Its parent. The brain answers from this commit, so that it cannot see the solution.
     pub parent: ObjectId,
     /// Its subject.
     pub subject: String,
@@ -43,6 +44,7 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
     let log = repository.run(&arguments, &[])?;
     let log = String::from_utf8_lossy(&log);
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
+    // Each commit gives three fields: its id with that of its parent, its subject, and filler up to the next commit.
     let commits = fields.chunks_exact(3).filter_map(|it| {
         let (commit, parent) = it[0].split_once(' ')?;
         let subject = it[1];

@@ -1,4 +1,8 @@
-//! Judges one citation. What the repository cannot settle is unchecked, because false alarms hide the true ones.
+//! Judges one *citation* for `View::documents`. A citation is a link, a path or a symbol in a Markdown document.
+//!
+//! The checker finds the cited target in the snapshot, and compares it with its state when the document last changed.
+//! If the repository cannot show whether a citation is right, the result is `Unchecked` and not a finding, because
+//! false alarms would hide the true ones.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -15,14 +19,18 @@ use crate::view::{Place, View, lines_of};
 use crate::words;
 
 pub(super) enum Judgement {
+    /// The citation is still valid.
     Fresh,
+    /// The repository cannot show whether the citation is valid.
     Unchecked,
+    /// A problem to report, with its reason.
     Found(FindingState, String),
 }
 
 pub(super) struct Checker<'a> {
     view: View<'a>,
     past: Past<'a>,
+    /// The results of `version` so far.
     versions: BTreeMap<(FileId, ObjectId), Option<Rc<Version>>>,
 }
 
@@ -38,7 +46,8 @@ pub(super) fn name_of(cited: &str) -> (Option<&str>, &str) {
     (outer, name)
 }
 
-/// Sites differ in how they make a fragment of a heading, but all keep its letters and digits.
+/// The letters and digits of `text`, in lower case. A heading and a link's `#fragment` are compared in this form: sites
+/// differ in how they turn a heading into a fragment, but all of them keep its letters and digits.
 fn letters(text: &str) -> String {
     text.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "")
 }
@@ -96,26 +105,29 @@ impl<'a> Checker<'a> {
         if self.is_folder(&path) {
             return Ok(Judgement::Fresh);
         }
+        // A link to a site's page `a` or `a.html` may mean the source file `a.md`.
         let page = format!("{}.md", path.trim_end_matches(".html"));
         if let Some(file) = snapshot.find(&path).or_else(|| snapshot.find(&page)) {
             let has_headings = is_markdown(self.path_of(file)) && snapshot.files()[file].outcome.is_read();
             return match (has_headings, fragment) {
-                // Such a link only leads on, and claims nothing about the page.
+                // A link to a whole page says nothing about the page's content, so a change there does not matter.
                 (true, "") => Ok(Judgement::Fresh),
                 (true, _) => self.heading(document, file, &decoded(fragment)),
                 (false, _) => self.file(document, file),
             };
         }
-        // The repository does not show what a site generates, or what is below a symbolic link or a submodule.
-        let is_of_site = target.starts_with(['/', '@'])
+        // The target is not in the snapshot. It may still exist if a site generator creates it, or if it is below a
+        // symbolic link or a submodule.
+        let may_be_generated = target.starts_with(['/', '@'])
             || target.contains('{')
             || matches!(kinds::extension(&path).as_str(), "" | "html");
         let is_below_file = path.match_indices('/').any(|(slash, _)| snapshot.find(&path[..slash]).is_some());
-        let is_dead = self.past.is_whole() && !is_of_site;
-        let is_missing = !is_below_file && (is_dead || self.past.had(document, &path)?);
+        let is_certainly_absent = self.past.is_whole() && !may_be_generated;
+        let is_missing = !is_below_file && (is_certainly_absent || self.past.had(document, &path)?);
         Ok(if is_missing { self.missing(&path) } else { Judgement::Unchecked })
     }
 
+    /// Reports `path` as missing. The reason points to the file if only its letter case differs, or if it has moved.
     fn missing(&self, path: &str) -> Judgement {
         let respelled = self.view.snapshot.files().iter().find(|it| it.path.eq_ignore_ascii_case(path));
         let reason = match (respelled, self.past.moved_to(path)) {
@@ -126,27 +138,31 @@ impl<'a> Checker<'a> {
         Judgement::Found(Missing, reason)
     }
 
+    /// Judges a link to the heading `fragment` in the Markdown file `file`.
     fn heading(&mut self, document: &str, file: FileId, fragment: &str) -> Result<Judgement, Error> {
-        let Some(now) = self.version(file, self.view.snapshot.files()[file].blob)? else {
+        let Some(current) = self.version(file, self.view.snapshot.files()[file].blob)? else {
             return Ok(Judgement::Unchecked);
         };
         // `#usage-1` is the second heading "Usage".
         let repeated =
             fragment.rsplit_once(['-', '_']).and_then(|(name, number)| Some((letters(name), number.parse().ok()?)));
-        let find =
-            |(wanted, number): (String, usize)| now.symbols.iter().filter(|it| letters(&it.name) == wanted).nth(number);
+        let find = |(wanted, number): (String, usize)| {
+            current.symbols.iter().filter(|it| letters(&it.name) == wanted).nth(number)
+        };
         if let Some(section) = find((letters(fragment), 0)).or_else(|| find(repeated?)) {
             return self.part(document, file, &section.name);
         }
-        let explicit = [format!("=\"{fragment}\""), format!("='{fragment}'"), format!("{{#{fragment}}}")];
+        let explicit_anchors = [format!("=\"{fragment}\""), format!("='{fragment}'"), format!("{{#{fragment}}}")];
         let is_line = fragment.strip_prefix('L').is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
         Ok(match fragment {
-            _ if explicit.iter().any(|it| now.text.contains(it)) => Judgement::Fresh,
+            _ if explicit_anchors.iter().any(|it| current.text.contains(it)) => Judgement::Fresh,
             _ if is_line || matches!(fragment, "top" | "readme") => Judgement::Unchecked,
             _ => Judgement::Found(Missing, format!("{} has no such heading", self.path_of(file))),
         })
     }
 
+    /// Judges a cited path. It is tried relative to the document's folder and to each folder above, and then as the
+    /// ending of any path. If nothing matches, the path is reported as missing only if it once existed.
     fn path(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
         let folders =
             std::iter::successors(Some(kinds::folder(document)), |it| (!it.is_empty()).then(|| kinds::folder(it)));
@@ -182,7 +198,7 @@ impl<'a> Checker<'a> {
     fn symbol(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
         let snapshot = self.view.snapshot;
         let (outer, name) = name_of(cited);
-        // A word with a capital is as often a value, or the name of a key or a product.
+        // A single word such as `Enter` is just as often a value, or the name of a key or a product.
         if cited == name && !words::is_compound(name) {
             return Ok(Judgement::Unchecked);
         }
@@ -196,7 +212,7 @@ impl<'a> Checker<'a> {
             [_, _, ..] => return Ok(self.ambiguous(cited, &files)),
             [] => {}
         }
-        // A field, a key or a library's name is in the code without a definition.
+        // No file defines the name. If a source file still mentions it, it may be a field, a key or a library's name.
         let is_source = |file: &FileId| Language::of(&snapshot.files()[*file].path).is_some();
         for file in snapshot.mentions(name)?.into_iter().filter(is_source) {
             if words::identifiers(&self.view.text(file)?).any(|it| it == name) {
@@ -209,20 +225,21 @@ impl<'a> Checker<'a> {
         }))
     }
 
-    /// The files that define a name. Code goes before tests, and a type before a variant or a function.
+    /// The best of the files that define `name`: code is preferred to tests, and then a type to any other symbol.
+    /// With `outer`, as in `outer::name`, a file must also define `outer` or have it in its path.
     fn definitions(&self, outer: Option<&str>, name: &str) -> Result<Vec<FileId>, Error> {
         let snapshot = self.view.snapshot;
         let mut ranked = Vec::new();
         for file in snapshot.definitions(name)? {
             let symbols = snapshot.extraction(file)?.symbols;
-            let is_of = |outer: &str| {
+            let belongs_to = |outer: &str| {
                 symbols.iter().any(|it| it.name == outer)
                     || words::identifiers(self.path_of(file)).any(|it| it == outer)
             };
             // `None` if no symbol has exactly this name. Otherwise, whether one of them is a type.
             let is_type = symbols.iter().filter(|it| it.name == name).map(|it| it.kind == SymbolKind::Type).max();
             if let Some(is_type) = is_type
-                && outer.is_none_or(is_of)
+                && outer.is_none_or(belongs_to)
             {
                 let is_code = snapshot.files()[file].role == Role::Code;
                 ranked.push(((is_code, is_type), file));
@@ -232,9 +249,10 @@ impl<'a> Checker<'a> {
         Ok(ranked.into_iter().filter(|&(rank, _)| Some(rank) == best).map(|(_, file)| file).collect())
     }
 
+    /// Judges the citation of a whole file by whether the file has changed since the document last did.
     fn file(&mut self, document: &str, file: FileId) -> Result<Judgement, Error> {
         let path = self.path_of(file);
-        // A file that came later than the document has not changed from what the document saw.
+        // A file that was added after the document's last change has no earlier version to differ from, so it is fresh.
         Ok(match self.past.since(document)?.get(path) {
             Some(Some(old)) if *old != self.view.snapshot.files()[file].blob => {
                 Judgement::Found(Changed, format!("{path} has changed"))
@@ -243,7 +261,8 @@ impl<'a> Checker<'a> {
         })
     }
 
-    /// Compares the symbols or sections with this name, wherever they are in the file.
+    /// Judges the citation of a symbol or section by whether its text has changed since the document last did. Blank
+    /// lines and moves within the file are not changes.
     fn part(&mut self, document: &str, file: FileId, name: &str) -> Result<Judgement, Error> {
         let path = self.path_of(file);
         let Some(Some(old)) = self.past.since(document)?.get(path).copied() else {
@@ -266,6 +285,7 @@ impl<'a> Checker<'a> {
         })
     }
 
+    /// The text and symbols of `file` with the content `blob`. Returns `None` if that blob is missing or too large.
     fn version(&mut self, file: FileId, blob: ObjectId) -> Result<Option<Rc<Version>>, Error> {
         if !self.versions.contains_key(&(file, blob)) {
             let version = if self.view.snapshot.files()[file].blob == blob {

@@ -1,4 +1,9 @@
-//! Turns a blob into its page, and the pages of a segment into their part of the word index.
+//! Two steps of an ingest: `read` parses one file into its page of the snapshot, and `segment` builds a part of the
+//! word index from such pages.
+//!
+//! The index maps each *key* to the files that have it. A key is a *term* (a normalized word) or a name, behind a
+//! prefix that says where it occurs. Files are spread over *segments* by their paths. Within a segment, keys are spread
+//! over *buckets* by their hashes, and each bucket is one page.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -14,9 +19,11 @@ use crate::pages::Page;
 use crate::snapshot::{BUCKETS, Content, Field, File, SEGMENTS, slot};
 use crate::words::{self, Splitter, identifiers};
 
-/// The provider of what no parser has seen. The next ingest looks at such a file again.
+/// The provider that is recorded for a symbolic link, a submodule or a missing blob. It matches no real provider, so
+/// the next ingest looks at the file again.
 const NO_PROVIDER: &str = "none";
 
+/// Reads and parses one file. Returns its entry for the snapshot's list of files, and its page.
 pub(super) fn read(
     repository: &Repository,
     extractor: &dyn Extractor,
@@ -56,7 +63,7 @@ pub(super) fn read(
     Ok((file, page))
 }
 
-/// The distinct items, one a line.
+/// The distinct items in sorted order, one on each line.
 fn list<'a>(items: impl Iterator<Item = &'a str>) -> String {
     let items: BTreeSet<&str> = items.filter(|it| !it.is_empty() && !it.contains(['\n', '\r'])).collect();
     items.into_iter().flat_map(|it| [it, "\n"]).collect()
@@ -99,20 +106,21 @@ fn page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Spli
     (page, length)
 }
 
-/// The buckets of a segment. A bucket has sorted keys, each with pairs of a file's position in the segment and a count.
+/// Builds the pages of one segment, one for each bucket. A page lists its keys in sorted order. After each key comes a
+/// pair for every file that has the key: the file's position in the segment, and how often the key occurs there.
 pub(super) fn segment<'a>(
     files: impl Iterator<Item = (&'a File, &'a Content<'a>)>,
     splitter: &mut Splitter,
 ) -> Vec<Page<'static>> {
-    let mut with_paths = Vec::new();
+    let mut keys_by_file = Vec::new();
     for (file, content) in files {
         let terms = splitter.count(identifiers(&file.path));
         let path_keys: String =
             terms.iter().map(|(term, count)| format!("{}{term} {count}\n", Field::Path.prefix())).collect();
-        with_paths.push((path_keys, content.keys));
+        keys_by_file.push((path_keys, content.keys));
     }
     let mut postings = FxHashMap::<&str, Vec<u8>>::default();
-    for (position, (path_keys, keys)) in (0..).zip(&with_paths) {
+    for (position, (path_keys, keys)) in (0..).zip(&keys_by_file) {
         for (key, count) in path_keys.lines().chain(keys.lines()).filter_map(|it| it.rsplit_once(' ')) {
             // Encoding into a vector cannot fail.
             let mut encoder = Encoder::new(postings.entry(key).or_default());

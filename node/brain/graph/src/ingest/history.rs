@@ -1,7 +1,10 @@
-//! Reads the subjects and the changed files of the latest commits.
+//! The step of an ingest that reads the latest commits: the *subject* (first line) of each message, and the changed
+//! files.
+//! Queries use them to find files that change together, and files that commits with similar words have changed.
 //!
 //! A file keeps its history when it moves. A move is a deleted and an added path in one commit, with the same blob or
-//! else the same name. Git's own search for similar files would read blobs, and depends on its configuration.
+//! else the same name. Git's own detection of renames is not used, because it reads blobs and depends on git's
+//! configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -26,7 +29,8 @@ const RECENT_COMMITS: usize = 16;
 const CHANGED_FILES_MAX: usize = 30;
 const SUBJECT_TERMS_MAX: usize = 40;
 
-/// A commit. Only one with exactly one parent has paths.
+/// A commit as a snapshot stores it. `paths` lists the added and modified files. It is empty unless the commit has
+/// exactly one parent and at most `CHANGED_FILES_MAX` such files.
 #[derive(Encode, Decode)]
 pub(crate) struct Commit {
     #[n(0)]
@@ -47,7 +51,7 @@ pub(crate) fn stored(snapshot: &Snapshot) -> Result<Vec<Commit>, Error> {
     Ok(minicbor::decode(&snapshot.pages.read(COMMITS_PAGE)?)?)
 }
 
-/// The latest path of each file that has moved, by its earlier paths.
+/// Maps each earlier path of a moved file to its latest path. `commits` must be ordered newest first.
 pub(crate) fn moves(commits: &[Commit]) -> BTreeMap<String, String> {
     let mut moves = BTreeMap::new();
     for (old, new) in commits.iter().flat_map(|it| &it.moves) {
@@ -57,6 +61,7 @@ pub(crate) fn moves(commits: &[Commit]) -> BTreeMap<String, String> {
     moves
 }
 
+/// What `read` adds to a snapshot: the two pages of history, and the base commit for the calibration.
 pub(super) struct History {
     pub(super) commits: Page<'static>,
     pub(super) changes: Page<'static>,
@@ -71,8 +76,9 @@ pub(crate) struct Listed {
     pub(crate) subject: String,
 }
 
+/// Lists at most `count` commits from `start` backwards.
 pub(crate) fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
-    // Uncommitted changes are no history.
+    // The temporary commit of a work tree is not part of the history, so start at its parent.
     let start = repository.overlay(start).and_then(|it| it.base).unwrap_or(start);
     let count = format!("--max-count={count}");
     let start = start.to_string();
@@ -87,7 +93,9 @@ pub(crate) fn list(repository: &Repository, start: ObjectId, count: usize) -> Re
     Ok(listed.collect())
 }
 
-/// The commits after `previous`, if they form one short line. Git would list the history of `previous` behind them.
+/// The commits from `start` back to the commit of `previous`, if they are few and none is a merge. In that case git
+/// would list exactly the history of `previous` after them, so the caller can reuse it. Returns `None` otherwise, and
+/// for a shallow history.
 fn line_since(repository: &Repository, start: ObjectId, previous: &Snapshot) -> Result<Option<Vec<Listed>>, Error> {
     if repository.is_shallow() || previous.is_shallow() {
         return Ok(None);
@@ -100,22 +108,26 @@ fn line_since(repository: &Repository, start: ObjectId, previous: &Snapshot) -> 
     Ok(line.iter().all(|it| it.parents.len() == 1).then_some(line))
 }
 
+/// Reads the history for a new snapshot. Git compares only the commits that the previous snapshot has not stored.
 pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> Result<History, Error> {
     let previous = plan.previous.filter(|it| it.patterns() == plan.paths.patterns());
     let (mut older, line) = match previous {
         Some(previous) => (stored(previous)?, line_since(repository, plan.commit, previous)?),
         None => (Vec::new(), None),
     };
-    let (listed, mut known) = match line {
+    // With a short line of new commits, the stored ones in `older` simply follow. Otherwise list the whole history
+    // again, and use the stored commits as a cache.
+    let (listed, mut cached) = match line {
         Some(line) => (line, FxHashMap::default()),
         None => (list(repository, plan.commit, COMMITS)?, older.drain(..).map(|it| (it.id, it)).collect()),
     };
-    // The oldest commit of a shallow clone has no parent, and gets one when the clone is deepened.
-    let is_unknown = |it: &&Listed| known.get(&it.id).is_none_or(|known| !known.has_one_parent);
-    let unknown: Vec<&Listed> = listed.iter().filter(|it| it.parents.len() == 1).filter(is_unknown).collect();
+    // A commit that was stored without a parent is read again: the oldest commit of a shallow clone gets its parent
+    // when the clone is deepened.
+    let needs_comparison = |it: &&Listed| cached.get(&it.id).is_none_or(|cached| !cached.has_one_parent);
+    let to_compare: Vec<&Listed> = listed.iter().filter(|it| it.parents.len() == 1).filter(needs_comparison).collect();
     let mut lacks_trees = false;
-    // In parts, so that many large commits are never in memory at once.
-    for part in unknown.chunks(COMMITS / 4) {
+    // Compare the commits in batches, so that many large commits are never in memory at once.
+    for part in to_compare.chunks(COMMITS / 4) {
         let pairs: Vec<_> = part.iter().map(|it| (it.parents[0], it.id)).collect();
         let all = match repository.differences(&pairs) {
             Err(Error::Git { .. }) if repository.is_treeless() => {
@@ -126,16 +138,18 @@ pub(super) fn read(repository: &Repository, plan: &Plan<'_>, files: &[File]) -> 
         };
         for (listed, mut differences) in part.iter().zip(all) {
             differences.retain(|it| plan.paths.permits(&it.path));
-            known.insert(listed.id, commit(listed, &differences));
+            cached.insert(listed.id, commit(listed, &differences));
         }
     }
-    let newer = listed.iter().map(|listed| match known.remove(&listed.id) {
-        Some(known) if listed.parents.len() == 1 => known,
+    let newer = listed.iter().map(|listed| match cached.remove(&listed.id) {
+        Some(cached) if listed.parents.len() == 1 => cached,
         _ => Commit { has_one_parent: false, ..commit(listed, &[]) },
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     let is_shallow = lacks_trees || (repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()));
     let changes = changes(&commits, files);
+    // The base of the calibration is the recent commit with the lowest id. That choice rarely changes as commits
+    // arrive.
     let window = &changes[..Calibration::window(changes.len())];
     let base_position = window.iter().map(|change| change.position).min_by_key(|at| commits[*at].id);
     let base = base_position.map(|at| Base { commit: commits[at].id, depth: is_shallow.then_some(commits.len() - at) });
@@ -152,7 +166,7 @@ fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
     let terms: BTreeSet<String> = terms.into_iter().take(SUBJECT_TERMS_MAX).collect();
     let mut moves = pairs(differences, |it| it.old.or(it.new));
     moves.extend(pairs(differences, |it| file_name(&it.path)));
-    // The sort is stable, so a move with the same blob stays.
+    // If both searches found a move for one path, keep the one with the same blob. It is first, and the sort is stable.
     moves.sort_by(|(old, _), (other_old, _)| old.cmp(other_old));
     moves.dedup_by(|(old, _), (other_old, _)| old == other_old);
     Commit {
@@ -164,7 +178,7 @@ fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
     }
 }
 
-/// The pairs of a deleted and an added path that share a key with each other alone.
+/// Pairs a deleted path with an added path if both have the same `key`, and no other deleted or added path has it.
 fn pairs<'a, K: Hash + Eq>(differences: &'a [Difference], key: impl Fn(&'a Difference) -> K) -> Vec<(String, String)> {
     let mut groups = FxHashMap::<K, Vec<&Difference>>::default();
     for difference in differences.iter().filter(|it| it.old.is_none() || it.new.is_none()) {
@@ -178,7 +192,8 @@ fn pairs<'a, K: Hash + Eq>(differences: &'a [Difference], key: impl Fn(&'a Diffe
     groups.into_values().filter_map(pair).collect()
 }
 
-/// Names the files of each commit as they are today.
+/// Converts each commit's paths into the ids of the snapshot's files, and follows moves. A commit is left out if none
+/// of its files still exists.
 fn changes(commits: &[Commit], files: &[File]) -> Vec<Change> {
     let mut ids: FxHashMap<&str, FileId> = files.iter().enumerate().map(|(id, it)| (it.path.as_str(), id)).collect();
     let mut changes = Vec::new();

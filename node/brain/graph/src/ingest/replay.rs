@@ -1,7 +1,11 @@
-//! Replays the subjects of earlier commits as questions on a later snapshot, and hides each commit's solution.
+//! Replays earlier commits as questions, so that an ingest can calibrate the verdicts of `seek`.
 //!
-//! A task sees only older commits, and only those words of its files that were there before it. It sees no file that it
-//! or a later task has added, and no changelog that quotes it. Other later edits stay visible.
+//! Each replayed commit is a *task*: its subject line is the question, and the source files that it modified are the
+//! right answer. All tasks run on one later snapshot, which already contains their solutions.
+//!
+//! So the replay hides each solution. A task sees only older commits, and only those words of its files that were there
+//! before the commit. It sees no file that it or a later task added, and no changelog that quotes its subject. Other
+//! later edits stay visible.
 
 #[cfg(test)]
 mod tests;
@@ -18,6 +22,7 @@ use crate::snapshot::{Change, Field, FileId, Postings, Snapshot};
 use crate::view::QUESTION_BYTES_MAX;
 use crate::words;
 
+/// A commit that changes more source files is not a task.
 pub(crate) const SOURCE_FILES_MAX: usize = 10;
 pub(crate) const SUBJECT_WORDS_MIN: usize = 3;
 const TASKS_MAX: usize = 200;
@@ -26,11 +31,11 @@ struct Task<'a> {
     question: Question,
     /// The changes before the commit.
     older: &'a [Change],
-    /// The files that the commit has changed, each with its earlier content unless it is new.
+    /// The files that the commit has changed, each with its earlier blob, or `None` if the commit added the path.
     files: Vec<(FileId, Option<ObjectId>)>,
 }
 
-/// Whether a subject says enough to be a task. In a script without blanks, two letters count as a word.
+/// Whether a subject says enough to be a task. In writing without spaces, such as Chinese, two letters count as a word.
 pub(crate) fn is_question(subject: &str) -> bool {
     let length = |part: &str| (part.matches(words::is_unspaced).count() / 2).max(1);
     subject.len() <= QUESTION_BYTES_MAX && subject.split_whitespace().map(length).sum::<usize>() >= SUBJECT_WORDS_MIN
@@ -44,6 +49,7 @@ fn is_source(snapshot: &Snapshot, file: FileId) -> bool {
 fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task<'a>>, Error> {
     let changes = snapshot.changes()?;
     let commits = history::list(repository, snapshot.commit(), history::COMMITS)?;
+    // Leave out the oldest changes, so that every task has at least `SHORT_HISTORY` changes before it.
     let chosen = (0..changes.len().saturating_sub(SHORT_HISTORY)).filter_map(|age| {
         let commit = commits.get(changes[age].position)?;
         let sources = changes[age].files.iter().filter(|it| is_source(snapshot, **it)).count();
@@ -65,7 +71,7 @@ fn tasks<'a>(repository: &Repository, snapshot: &'a Snapshot) -> Result<Vec<Task
     Ok(tasks)
 }
 
-/// Measures on the snapshot of the base commit.
+/// Replays the tasks on `snapshot`, which is that of the base commit, and fits the calibration to the results.
 pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<Calibration, Error> {
     let tasks = tasks(repository, snapshot)?;
     let index = snapshot.lookup(tasks.iter().flat_map(|it| it.question.keys()))?;
@@ -77,7 +83,7 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
         let mut expected = Vec::new();
         for &(file, old) in &task.files {
             let Some(old) = old else {
-                // A file with older commits has only moved.
+                // The commit added this path. Hide the file, unless older commits changed it: then it has only moved.
                 if task.older.iter().all(|change| !change.files.contains(&file)) {
                     added.insert(file);
                 }
@@ -106,7 +112,7 @@ pub(super) fn calibrate(repository: &Repository, snapshot: &Snapshot) -> Result<
     Ok(Calibration::of(&trials))
 }
 
-/// The files besides source that have every term of a subject, as a later changelog does.
+/// The files other than source files that contain every term of a subject, as a changelog that quotes the subject does.
 fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
     let text_terms = postings.iter().filter(|((field, _), _)| *field == Field::Text);
     let documents_by_term = text_terms.map(|(_, counts)| {
@@ -116,7 +122,8 @@ fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileI
     documents_by_term.reduce(|all: BTreeSet<FileId>, next| &all & &next).unwrap_or_default()
 }
 
-/// Lowers a file's counts to those of its `old` text. A search for the stems is much quicker than parsing it.
+/// Lowers the counts of `file` in `postings` to those of its `old` text. It only searches that text for the stem of
+/// each term, which is much quicker than parsing it.
 fn rewind(postings: &mut Postings, file: FileId, old: &str) {
     let old = words::fold(old);
     for ((_, term), files) in postings.iter_mut().filter(|((field, _), _)| *field != Field::Path) {

@@ -1,8 +1,10 @@
-//! Links each file to the files that it uses, by imports and names. No compiler is asked, so links can be wrong or missing.
+//! The step of an ingest that links each file to the files that it uses. It goes by imports and names, without a
+//! compiler, so links can be wrong or missing.
 //!
-//! A used name belongs to the imported files and to the files of the same package that define it. If there is none, the
-//! link is uncertain. The name then belongs to a file that an imported package exports, or to the few files that define
-//! it at all, unless it is a plain word such as `open`.
+//! An import gives a *certain* link. So does a used name, to each file that defines the name and is imported or in the
+//! same package. If there is no such file, the name can still give *uncertain* links. If only a few files define the
+//! name, and it is not a plain word such as `open`, it links to those files. Otherwise it links to the defining files
+//! that an imported package exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,13 +14,16 @@ use crate::kinds::{self, Language, Role, folder};
 use crate::snapshot::{Content, File, FileId, Link, Links};
 use crate::words::{fold, is_compound};
 
-/// A name with more definitions links to none of them without an import.
+/// If more files than this define a name, the name alone is too ambiguous for a link.
 const DEFINITIONS_MAX: usize = 3;
-/// An import that fits more modules links to none of them.
+/// If an import matches more modules than this, it links to none of them.
 const MODULES_MAX: usize = 64;
 /// The weight of an import, or of a name with one definition.
 const UNIT: u32 = 12;
-/// Files that stand for their folder.
+/// The two values of `Link::is_certain`.
+const CERTAIN: bool = true;
+const UNCERTAIN: bool = false;
+/// The stems of files that are the module of their whole folder, such as `mod.rs` and `index.ts`.
 const FOLDER_FILES: [&str; 5] = ["mod", "lib", "main", "__init__", "index"];
 
 struct Resolver<'a> {
@@ -28,7 +33,7 @@ struct Resolver<'a> {
     definitions: FxHashMap<&'a str, Vec<FileId>>,
     /// The module of each source file: its path without the extension, or its folder.
     modules: Vec<&'a str>,
-    /// The files whose module ends with these parts.
+    /// The files by each ending of their module: the module `a/b/c` is listed under `a/b/c`, `b/c` and `c`.
     by_ending: FxHashMap<&'a str, Vec<FileId>>,
     /// The files of Go and Java in each folder, which see each other's names.
     packages: FxHashMap<&'a str, Vec<FileId>>,
@@ -40,6 +45,7 @@ struct Resolver<'a> {
     exports: FxHashMap<FileId, Vec<FileId>>,
 }
 
+/// The links of each file in both directions, in the order of `files`.
 pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
     let resolver = Resolver::new(files, contents);
     let mut all = vec![Links::default(); files.len()];
@@ -72,7 +78,7 @@ fn module(path: &str, language: Option<Language>) -> &str {
     }
 }
 
-/// The namespaces to which a file belongs. The global one is empty.
+/// The namespaces to which a file belongs. The global namespace is the empty string.
 fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'a>) -> Vec<&'a str> {
     let declared = Vec::from_iter(content.imports.lines().filter_map(|it| it.strip_prefix("namespace:")));
     match language {
@@ -127,6 +133,7 @@ impl<'a> Resolver<'a> {
         resolver
     }
 
+    /// The links from file `id` to the files that it imports, cites, or uses a name of.
     fn dependencies(&self, id: FileId, content: &Content<'_>) -> Vec<Link> {
         let mut links = BTreeMap::new();
         let mut add = |file, weight, is_certain| {
@@ -139,16 +146,17 @@ impl<'a> Resolver<'a> {
         imported.sort_unstable();
         imported.dedup();
         for file in &imported {
-            add(*file, UNIT, true);
+            add(*file, UNIT, CERTAIN);
         }
         let mut scopes = self.visible_packages(id, content);
         scopes.extend(self.visible_namespaces(id, content));
         scopes.push(&imported);
+        // Follow the exports of the imported files two levels deep.
         let exports = |file: &FileId| self.exports.get(file).into_iter().flatten();
         let exported = imported.iter().flat_map(exports).flat_map(|it| exports(it).chain([it]));
         let exported = Vec::from_iter(BTreeSet::from_iter(exported.copied()));
 
-        let own: Vec<&str> = content.defines.lines().collect();
+        let defined_here: Vec<&str> = content.defines.lines().collect();
         for name in content.uses.lines() {
             let Some(defining) = self.definitions.get(name) else {
                 continue;
@@ -157,16 +165,16 @@ impl<'a> Resolver<'a> {
                 scopes.iter().flat_map(|scope| common(scope, defining)).filter(|it| self.may_use(id, *it)).collect();
             found.sort_unstable();
             found.dedup();
-            // A package can have many methods of one name.
+            // A package can have many methods of one name. Then keep only files that are imported or have that name.
             if found.len() > DEFINITIONS_MAX {
                 found.retain(|it| imported.binary_search(it).is_ok() || kinds::stem(&self.files[*it].path) == name);
             }
             for file in &found {
-                add(*file, share(found.len()), true);
+                add(*file, share(found.len()), CERTAIN);
             }
-            // A header only declares what another file defines.
-            let is_open = found.is_empty() || self.languages[id] == Some(Language::C);
-            if !is_open || own.binary_search(&name).is_ok() {
+            // In C, keep looking even after a match, because a header only declares what another file defines.
+            let keeps_looking = found.is_empty() || self.languages[id] == Some(Language::C);
+            if !keeps_looking || defined_here.binary_search(&name).is_ok() {
                 continue;
             }
             let likely = if self.languages[id] == Some(Language::Ruby) {
@@ -179,7 +187,7 @@ impl<'a> Resolver<'a> {
             if likely.len() <= DEFINITIONS_MAX {
                 let others = likely.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
                 for file in others {
-                    add(*file, share(2 * likely.len()), false);
+                    add(*file, share(2 * likely.len()), UNCERTAIN);
                 }
             }
         }
@@ -187,7 +195,8 @@ impl<'a> Resolver<'a> {
         links.into_values().collect()
     }
 
-    /// Ruby needs no import. Among many definitions of a class, it means the nearest file with the name of the class.
+    /// The files that a name in Ruby probably refers to, since Ruby needs no import. If many files define a class of
+    /// this name, it chooses the nearest files that are named after the class.
     fn ruby_definitions(&self, id: FileId, name: &str, defining: &[FileId]) -> Vec<FileId> {
         let usable = defining.iter().copied().filter(|it| self.may_use(id, *it));
         let first = Vec::from_iter(usable.clone().take(DEFINITIONS_MAX + 1));
@@ -198,12 +207,13 @@ impl<'a> Resolver<'a> {
         self.nearest(&self.files[id].path, named.collect())
     }
 
-    /// Documents cite every language, and only tests use tests.
+    /// Whether a link from `user` to `used` is possible. Both need the same language, unless `user` is a document.
+    /// Ordinary code never uses a test.
     fn may_use(&self, user: FileId, used: FileId) -> bool {
         let user_role = self.files[user].role;
         let used_role = self.files[used].role;
-        let is_related = user_role == Role::Document || self.languages[user] == self.languages[used];
-        is_related && user != used && (used_role != Role::Test || user_role != Role::Code)
+        let is_language_compatible = user_role == Role::Document || self.languages[user] == self.languages[used];
+        is_language_compatible && user != used && (used_role != Role::Test || user_role != Role::Code)
     }
 
     /// The file's own package, and those that it imports whole.
@@ -244,7 +254,8 @@ impl<'a> Resolver<'a> {
         (!usable.is_empty()).then_some(usable)
     }
 
-    /// The files of an import. Its last parts may name something inside the module.
+    /// The files that the import `target` in file `id` refers to. The last parts of `target` may be items inside a
+    /// module, so in some languages the search also tries it without its last one or two parts.
     fn imported(&self, id: FileId, target: &str) -> Vec<FileId> {
         let path = &self.files[id].path;
         let language = self.languages[id];
@@ -255,6 +266,7 @@ impl<'a> Resolver<'a> {
             return files;
         }
         let own = self.modules[id];
+        // A relative import is *anchored*: it can be turned into a path from the top of the repository.
         let anchored = match (language, first) {
             (Some(Language::Go | Language::CSharp) | None, _) => return Vec::new(),
             (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
@@ -288,7 +300,10 @@ impl<'a> Resolver<'a> {
         self.members(id, target).unwrap_or_default()
     }
 
-    /// Whether `name`, with which the module of `file` ends, can mean that module. `json` does not mean `flask/json`.
+    /// Whether an import of `name` in `user` can refer to `file`, whose module ends with `name`.
+    ///
+    /// An anchored name must be the whole module. A name of only one part must also be in a folder from which the
+    /// language would load it, so `json` does not refer to `flask/json`.
     fn is_importable(&self, user: FileId, file: FileId, name: &str, is_anchored: bool) -> bool {
         let root = self.modules[file].strip_suffix(name).unwrap_or_default().trim_end_matches('/');
         if root.is_empty() {
@@ -314,6 +329,7 @@ impl<'a> Resolver<'a> {
         files
     }
 
+    /// The file that a link or path in the document `id` refers to, from the document's folder or else from the top.
     fn cited(&self, id: FileId, text: &str) -> Option<FileId> {
         let target = text.split(['#', '?']).next()?;
         let find = |path: String| self.files.binary_search_by(|it| it.path.cmp(&path)).ok();
@@ -332,7 +348,8 @@ fn share(definitions: usize) -> u32 {
     u32::try_from(definitions).map_or(1, |it| (UNIT / it).max(1))
 }
 
-/// A plain word in lower case is often the name of a function in a library too.
+/// Whether a name is specific enough for a link without an import. A plain word in lower case is not, because a library
+/// often has a function of the same name.
 fn is_distinctive(name: &str) -> bool {
     name.starts_with(char::is_uppercase) || is_compound(name)
 }

@@ -1,4 +1,8 @@
-//! `context`: source within a budget. The anchors come first, then signatures of what they use and of their users.
+//! The query `context`, which returns source code within a budget of bytes.
+//!
+//! The request lists *anchors*, such as `PATH`, `PATH:SYMBOL` or a bare name. Each resolves to one or more *places*: a
+//! file, or some lines of it. The answer has the source of these places first. The remaining budget goes to the
+//! signatures of their *neighbours*: the definitions that a place uses, and the code and tests that use the place.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +13,7 @@ use crate::error::Error;
 use crate::view::{Place, View, bounded, counted, lines_of, not_listed, some_of};
 
 const ANCHORS_MAX: usize = 32;
-/// The most places that one anchor stands for.
+/// The most places that are shown for one anchor.
 const PLACES_MAX: usize = 4;
 /// The most neighbours of each kind for one place.
 const NEIGHBOURS_MAX: usize = 6;
@@ -17,11 +21,14 @@ const NEIGHBOURS_MAX: usize = 6;
 /// An answer that is being filled.
 struct Packing {
     answer: Answer,
+    /// The bytes that are still free.
     budget: usize,
+    /// The path and lines of each hit so far, to avoid duplicates.
     listed: BTreeSet<(String, Lines)>,
 }
 
 impl Packing {
+    /// Adds a hit if its data fits into the budget, and otherwise lists it as omitted. A duplicate is ignored.
     fn add(&mut self, hit: Hit) {
         if !self.listed.insert((hit.anchor.path.clone(), hit.anchor.lines)) {
             return;
@@ -67,17 +74,17 @@ impl View<'_> {
             places.extend(found.into_iter().take(PLACES_MAX));
         }
         for (at, place) in places.iter().enumerate() {
-            // A long first anchor leaves the others at least an equal part of half the budget.
-            let others = (places.len() - at - 1) * (budget / 2 / places.len());
-            let allowed = packing.budget.saturating_sub(others);
+            // Reserve an equal share of half the budget for each later place, so that a long one cannot take it all.
+            let reserved = (places.len() - at - 1) * (budget / 2 / places.len());
+            let allowed = packing.budget.saturating_sub(reserved);
             self.add_source(place, allowed, &mut packing)?;
         }
         for place in &places {
-            let (hits, others) = self.neighbours(place)?;
+            let (hits, neighbours_left_out) = self.neighbours(place)?;
             for hit in hits {
                 packing.add(hit);
             }
-            left_out += others;
+            left_out += neighbours_left_out;
         }
         let mut answer = packing.answer;
         answer.limits.extend(not_listed(left_out, "related place", "impact lists the users"));
@@ -117,7 +124,8 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Definitions that a place uses, its users, and its tests. Each has its signature. Also counts those left out.
+    /// Returns hits with signatures for the definitions that a place uses, for its users and for its tests. The number
+    /// says how many further neighbours were left out.
     fn neighbours(&self, place: &Place) -> Result<(Vec<Hit>, usize), Error> {
         let references = self.snapshot.extraction(place.file)?.references;
         let used = references.iter().filter(|reference| match place.lines {
@@ -137,11 +145,11 @@ impl View<'_> {
             let wanted = symbols.filter(|symbol| used.contains(symbol.name.as_str()) && !is_shown(symbol.lines.first));
             definitions.extend(wanted.map(|symbol| (file, symbol)));
         }
-        // A long name is less often a coincidence.
+        // Prefer long names, because they match less often by coincidence.
         definitions.sort_by_key(|(_, symbol)| Reverse(symbol.name.len()));
         definitions.dedup_by(|(_, a), (_, b)| a.name == b.name);
         let mut hits = Vec::new();
-        let defined = definitions.len();
+        let definition_count = definitions.len();
         for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {
             let hit = self.hit(
                 HitKind::Dependency,
@@ -160,7 +168,7 @@ impl View<'_> {
             let data = symbols.into_iter().find(|it| Some(it.lines) == user.place.lines).map(|it| it.signature);
             hits.push(Hit { data, ..self.reached_hit(user)? });
         }
-        let left_out = defined + users.len() - hits.len();
+        let left_out = definition_count + users.len() - hits.len();
         Ok((hits, left_out))
     }
 }

@@ -1,4 +1,9 @@
-//! `impact`: the files that a change reaches through references, and related files that may need a change.
+//! The query `impact`: the files that a change reaches through references, and related files that may need a change.
+//!
+//! The *targets* are the changed files and symbols. A file that uses a target is *reached* in one *hop*, its own users
+//! in two hops, and so on. A use is *confirmed* if imports or qualifiers show that it refers to that very symbol.
+//! It is *unconfirmed* if only the name is equal. A *hub* is a reached file with so many users that the search does not
+//! go beyond it.
 //!
 //! ```text
 //!   change ─┬─▶ hops: confirmed uses ─▶ score: with history and paths ─▶ hits, the tests first
@@ -31,9 +36,11 @@ use score::Signals;
 
 /// The most files that one answer lists, and that one change may have.
 const FILES_MAX: u32 = 1_000;
-/// The score alone chooses this many source files. Only among them is a file listed that is merely similar to a target.
+/// The first source files of an answer, up to this number, are chosen by score alone. A file that is merely similar to
+/// a target is listed only if it is among them.
 const BEST_FILES: usize = 10;
-/// With fewer commits, the ranking cannot choose among similar files.
+/// With fewer commits, the ranking cannot choose among files that are merely similar to a target. Of those, only a test
+/// that is named like a target is then listed.
 const COMMITS_MIN: usize = 30;
 
 /// What has changed.
@@ -58,11 +65,15 @@ impl<'a> Change<'a> {
 
 /// The files that a change may concern.
 struct Related {
+    /// The files that confirmed uses lead to, and the documents that cite a target.
     reached: BTreeMap<FileId, Reached>,
-    /// The files that are reached, or reached with fewer hops, if equal names count and hubs are followed.
+    /// The result of a looser search, which accepts equal names and goes on through hubs. It has only the files that
+    /// `reached` lacks, or has with more hops.
     unconfirmed: BTreeMap<FileId, Reached>,
     hubs: BTreeSet<FileId>,
+    /// The signals of every file in the snapshot, by `FileId`.
     signals: Vec<Signals>,
+    /// The files to list, with their scores, best first.
     ranked: Vec<(FileId, u32)>,
 }
 
@@ -90,38 +101,44 @@ impl View<'_> {
             Some((old, new)) => changes::between(self, old, new, &mut answer)?,
             None => Change::of(*self, &self.named_places(spec, &mut answer)?)?,
         };
+        // Each target has added a hit. Without one, the answer already says why there is nothing to follow.
         if answer.hits.is_empty() {
             return Ok(answer);
         }
+        // A request with the highest limit also gets the unconfirmed files, which verifiers need.
         let wants_all = request.limit == Some(FILES_MAX);
-        let related = self.relate(&targets, walk, if wants_all { reach::HOPS } else { 1 })?;
+        let name_hops = if wants_all { reach::HOPS } else { 1 };
+        let related = self.relate(&targets, walk, name_hops)?;
         self.list(&related, limit, &mut answer)?;
         if wants_all {
             let hits = related.unconfirmed.values().take(limit).map(|it| self.reached_hit(it));
             answer.unconfirmed = hits.collect::<Result<_, _>>()?;
-            let more = related.unconfirmed.len().saturating_sub(limit);
-            answer.limits.extend(not_listed(more, "unconfirmed file", "ask about a smaller change"));
+            let left_out = related.unconfirmed.len().saturating_sub(limit);
+            answer.limits.extend(not_listed(left_out, "unconfirmed file", "ask about a smaller change"));
         }
         answer.limits.extend(self.not_followed(&related).map(|text| Limit { kind: LimitKind::NamesOnly, text }));
-        let is_cut = !related.hubs.is_empty() || related.name_matches().next().is_some();
+        let has_unfollowed_uses = !related.hubs.is_empty() || related.name_matches().next().is_some();
         answer.verdict = Verdict::Verify;
         answer.reason = format!(
             "references lead to {}, and {} may need a change{}",
             counted(related.reached.len(), "file"),
             counted(related.ranked.len() - related.reached.len(), "related file"),
-            if is_cut { "; some uses were not followed" } else { "" }
+            if has_unfollowed_uses { "; some uses were not followed" } else { "" }
         );
-        gaps.qualify(&mut answer, commits.is_none());
+        let is_named_target = commits.is_none();
+        gaps.qualify(&mut answer, is_named_target);
         Ok(answer)
     }
 
-    /// Adds the best files. The tests to run come before the targets.
+    /// Adds at most `limit` related files to `answer`, which already has the targets. The tests to run go before the
+    /// targets, and the other files after them.
     fn list(&self, related: &Related, limit: usize, answer: &mut Answer) -> Result<(), Error> {
         let is_test = |file: FileId| {
             self.snapshot.files()[file].role == Role::Test
                 && (related.reached.contains_key(&file) || related.signals[file].is_twin)
         };
-        // After the best files, the nearest users come first, so that a long history cannot push them out.
+        // Keep the best files. Sort the others by hops before cutting the list, so that files with a long common
+        // history cannot push the nearest users out.
         let mut chosen = related.ranked.clone();
         let mut sources = chosen.iter().enumerate().filter(|(_, (file, _))| Language::of(self.path(*file)).is_some());
         let best = sources.nth(BEST_FILES - 1).map_or(0, |(position, _)| position + 1);
@@ -149,6 +166,7 @@ impl View<'_> {
         Ok(())
     }
 
+    /// The warnings about uses that the search did not follow.
     fn not_followed(&self, related: &Related) -> impl Iterator<Item = String> {
         let names = some_of(related.name_matches().map(|it| self.path(it)));
         let hubs = some_of(related.hubs.iter().map(|it| self.path(*it)));
@@ -179,6 +197,7 @@ impl View<'_> {
         Ok(reached.keys().filter(|it| **it != file).count())
     }
 
+    /// Resolves `spec` to places, and adds each to `answer` as a target. Returns no place if there are too many.
     fn named_places(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Place>, Error> {
         let mut places = self.places(spec)?;
         if places.iter().any(|it| it.file != places[0].file) {
@@ -194,7 +213,8 @@ impl View<'_> {
         Ok(places)
     }
 
-    /// Equal names are followed for `name_hops`.
+    /// Finds and ranks the files that the targets may affect. `walk` follows the confirmed uses. Uses in which only the
+    /// name is equal are followed for at most `name_hops` hops.
     fn relate(&self, targets: &[Target], walk: Walk<'_>, name_hops: u32) -> Result<Related, Error> {
         let files = BTreeSet::from_iter(targets.iter().filter_map(|it| it.file));
         let (mut reached, hubs) = walk.finish()?;
@@ -202,7 +222,7 @@ impl View<'_> {
         reached.retain(|file, _| !files.contains(file));
         let role = |file: FileId| self.snapshot.files()[file].role;
         for (file, found) in reach::dependants(self.snapshot, targets, name_hops)? {
-            // A document has no imports, and no hop goes on from it.
+            // A document has no imports that could confirm a use, so a citation is enough. No hop continues from it.
             if found.hops == 1 && role(file) == Role::Document {
                 reached.insert(file, found);
             } else if reached.get(&file).is_none_or(|it| it.hops > found.hops) {
@@ -220,15 +240,17 @@ impl View<'_> {
         let mut ranked = rank::best_first(others.map(|(file, it)| (file, it.score(role(file)))).collect());
         let is_source = |file: FileId| Language::of(self.path(file)).is_some();
         let has_history = self.snapshot.changes()?.len() >= COMMITS_MIN;
-        let mut sources = 0;
+        let mut kept_sources = 0;
         let similar_max = if files.iter().any(|it| is_source(*it)) { BEST_FILES } else { 0 };
+        // Keep a file if it is reached, if it has changed together with a target, or if it is similar and ranks high.
         ranked.retain(|&(file, _)| {
-            let it = &signals[file];
-            let is_similar = (has_history && it.likeness().is_some()) || (it.is_twin && role(file) == Role::Test);
+            let file_signals = &signals[file];
+            let is_similar = (has_history && file_signals.likeness().is_some())
+                || (file_signals.is_twin && role(file) == Role::Test);
             let is_kept = reached.contains_key(&file)
-                || it.partner.is_some()
-                || (is_similar && sources < similar_max && is_source(file));
-            sources += usize::from(is_kept && is_source(file));
+                || file_signals.partner.is_some()
+                || (is_similar && kept_sources < similar_max && is_source(file));
+            kept_sources += usize::from(is_kept && is_source(file));
             is_kept
         });
         Ok(Related { reached, unconfirmed, hubs, signals, ranked })
@@ -268,7 +290,7 @@ impl View<'_> {
     }
 }
 
-/// The two sides of `OLD..NEW`. A path such as `../a` has none.
+/// Splits `OLD..NEW` into its two revisions. Returns `None` for any other text, including a path such as `../a`.
 pub fn commits_of(target: &str) -> Option<(&str, &str)> {
     target.trim().split_once("..").filter(|(old, new)| !old.ends_with('/') && !new.starts_with('/'))
 }

@@ -1,4 +1,7 @@
-//! `seek` and `north`: the best files for a question, the best place in each, and how far to trust them.
+//! The queries `seek` and `north`, which find the files that best fit the words of a question.
+//!
+//! The module `rank` gathers the *evidence* and orders the files. This module picks the best symbol or section in each
+//! file, and adds the *verdict*, which says how far to trust the hits: `act`, `verify` or `abstain`.
 
 use redlatch_brain_model::{
     Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
@@ -10,11 +13,11 @@ use crate::snapshot::FileId;
 use crate::view::{Place, View, bounded, check_question, not_listed, some_of};
 use crate::words;
 
-/// How many anchors `north` passes on to `context`.
+/// For how many of its best hits `north` suggests a `context` query.
 const NEXT_ANCHORS: usize = 3;
-/// How many files an answer lists although it abstains.
+/// The most files that an answer lists as guesses when it abstains.
 const WEAK_HITS_MAX: usize = 3;
-/// Only the beginning of a larger file is searched for the best place.
+/// Only this many lines at the start of a file are searched for the best symbol.
 const SEARCHED_LINES_MAX: usize = 20_000;
 
 impl View<'_> {
@@ -51,7 +54,7 @@ impl View<'_> {
         Ok(answer)
     }
 
-    /// The first orientation for a task: the best places, and the query that reads them.
+    /// Says where to start a task: returns the best hits of `seek`, and suggests the `context` query that reads them.
     pub fn north(&self, request: &North) -> Result<Answer, Error> {
         let mut answer = self.seek(&Seek { words: request.task.clone(), limit: Some(BEST_FILES) })?;
         let anchors: Vec<String> = answer.hits.iter().take(NEXT_ANCHORS).map(|it| it.anchor.to_string()).collect();
@@ -59,7 +62,7 @@ impl View<'_> {
         Ok(answer)
     }
 
-    /// If the question is the path of one file, puts that file first.
+    /// If the question is the path of exactly one file, moves that file to the front of `ranked`, and returns it.
     fn named_file(&self, question: &str, ranked: &mut Vec<(FileId, u32)>) -> Result<Option<FileId>, Error> {
         if question.trim().contains([' ', ':']) {
             return Ok(None);
@@ -73,11 +76,13 @@ impl View<'_> {
         Ok(Some(file))
     }
 
+    /// The verdict for a ranking, and the reason to show with it.
     fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> (Verdict, String) {
         let verdict = self.snapshot.head.calibration.thresholds().verdict(evidence.odds(ranked));
         let unknown = some_of(evidence.names.iter().filter(|it| evidence.is_unknown(it)).map(|it| it.text.as_str()));
         let unique = ranked.first().and_then(|&(file, _)| Some((self.path(file), evidence.unique_name(file)?)));
-        let reason = match (verdict, unknown.is_empty(), unique) {
+        let are_all_words_known = unknown.is_empty();
+        let reason = match (verdict, are_all_words_known, unique) {
             (Verdict::Abstain, true, _) => {
                 "no file has enough of these words: ask with fewer words, or with a name".to_owned()
             }
@@ -90,7 +95,8 @@ impl View<'_> {
         (verdict, reason)
     }
 
-    /// The symbol or section of a file that fits the question best, or else the whole file.
+    /// The hit for one file: the symbol or section that fits the question best. It is the whole file if no symbol fits,
+    /// or if the question is the file's path (`is_named`).
     fn best_place(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
         let text = self.text(file)?;
         let symbols = self.snapshot.extraction(file)?.symbols;
@@ -100,17 +106,17 @@ impl View<'_> {
             exact.or_else(|| symbols.iter().find(|it| words::fold(&it.name) == words::fold(&name.text)))
         });
         let mut reasons = Vec::from_iter(by_name.map(|it| format!("defines {}", it.name)));
-        let has = |word: &&str| {
+        let file_has_word = |word: &&str| {
             words::terms(word).last().is_some_and(|term| {
                 evidence.terms.iter().any(|it| it.text == *term && it.files.binary_search(&file).is_ok())
             })
         };
-        let others = evidence
+        let other_words = evidence
             .names
             .iter()
             .map(|it| it.text.as_str())
             .filter(|it| by_name.is_none_or(|symbol| symbol.name != *it));
-        let found = some_of(others.filter(has));
+        let found = some_of(other_words.filter(file_has_word));
         if !found.is_empty() {
             reasons.push(format!("has {found}"));
         }
@@ -131,7 +137,8 @@ impl View<'_> {
     }
 }
 
-/// The symbol with the rarest terms in its name and its lines. A long symbol needs more of them.
+/// The symbol whose name and lines contain the most terms of the question, where rare terms weigh more. A long symbol
+/// needs more matches than a short one. Returns `None` if no symbol has any term.
 fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Option<&'a Symbol> {
     if symbols.is_empty() {
         return None;
@@ -156,7 +163,7 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         };
         stems.iter().zip(&lines).map(weight).sum::<u64>() * ONE / (200 + last.saturating_sub(first) as u64)
     };
-    // In reverse, because `max_by_key` returns the last of equal symbols.
+    // Search in reverse so that the first symbol wins a tie: `max_by_key` returns the last maximum.
     let scored = symbols.iter().rev().map(|symbol| (score(symbol), symbol));
     let (best_score, best) = scored.max_by_key(|&(score, _)| score)?;
     (best_score > 0).then_some(best)

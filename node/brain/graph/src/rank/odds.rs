@@ -1,16 +1,19 @@
-//! Reduces the evidence for a question to the two numbers that decide its verdict.
+//! Reduces the evidence for a question to the two numbers that decide the verdict of `seek`.
 //!
-//! Both numbers are log odds in thousandths. Their factors are logistic regressions on the benchmark's training
-//! repositories.
+//! The *support* says how likely the question is about this repository, and too little support gives `abstain`.
+//! The *confidence* says how likely one of the best files is right, and enough confidence gives `act`.
+//!
+//! Both numbers are log odds in thousandths. The constants in their formulas come from logistic regressions on the
+//! benchmark's training repositories.
 
 use super::{BEST_FILES, Evidence, Name, ONE, Term, log2, rarity};
 use crate::calibration::{Odds, SHORT_HISTORY};
 use crate::snapshot::FileId;
 use crate::words;
 
-/// A question with at most this many words looks something up, and describes no task.
+/// A question with at most this many words is treated as the lookup of a name, and not as the description of a task.
 const LOOKUP_WORDS_MAX: usize = 2;
-/// Terms that most training repositories have in 0.4 % of their subjects. They do not tell repositories apart.
+/// Terms that most training repositories have in 0.4 % of their commit subjects. They do not tell repositories apart.
 const COMMON_TERMS: &str = "access action ad add after all allow api app argument array avoid base build bump cach \
     call case chang changelog check ci class cleanup client close code comment compat config configur context \
     convert core correct creat custom default depend deprec disabl doc document don duplic empti enabl encod ensur \
@@ -21,6 +24,7 @@ const COMMON_TERMS: &str = "access action ad add after all allow api app argumen
     revert run server set setup simplifi skip some sourc start static string support tag templat test time type typo \
     unus up updat use valu variabl version warn work";
 
+/// Odds that pass every threshold if `is_true`, and otherwise fail every threshold.
 fn certainly(is_true: bool) -> i64 {
     if is_true { i64::MAX } else { i64::MIN }
 }
@@ -42,8 +46,10 @@ impl Evidence {
         self.names.iter().find(|it| it.is_certain && it.definitions == [file])
     }
 
+    /// Computes the support and the confidence for the files in `ranked`, which are ordered best first.
     pub(crate) fn odds(&self, ranked: &[(FileId, u32)]) -> Odds {
-        // Commits and the parts of a removed name still lead to files, but the name is in none of them.
+        // Abstain if the question has only names that no file contains, such as a removed function. Old commits and the
+        // parts of such a name still match some files, but those matches would mislead.
         let is_removed = self.names.iter().all(|it| it.is_certain && self.is_unknown(it));
         let Some(&(first, score)) = ranked.first().filter(|_| !is_removed) else {
             return Odds { support: i64::MIN, confidence: i64::MIN, is_unique: false };
@@ -58,6 +64,7 @@ impl Evidence {
         } else {
             ((377 * score + 245 * self.signals[first].defines).cast_signed() + 61 * support.min(4_000)) / 100 - 3_760
         };
+        // Never abstain if one of the best files has all the terms, or if only the first file defines an asked name.
         let support = if coverage == ONE || is_unique {
             i64::MAX
         } else if self.commits < SHORT_HISTORY {
@@ -68,11 +75,17 @@ impl Evidence {
         Odds { support, confidence, is_unique }
     }
 
-    /// About how many terms the question shares with the most similar earlier subject.
+    /// Roughly how many terms the question shares with the most similar commit subject, as a fixed-point number.
     fn shared_terms(&self) -> u64 {
         (self.precedent * self.terms.len() as u64).min(12 * ONE)
     }
 
+    /// The fitted formula for the support. `score` is that of the first file, and `coverage` is the largest share of
+    /// the question that one of the `best` files contains.
+    ///
+    /// Support rises with these two, with a similar commit subject, with uncommon terms that recent subjects have
+    /// (`topical`), and with terms in one file's path or symbols (`named`). It falls with terms that no file has, and
+    /// with the length of the question.
     fn support(&self, best: &[FileId], score: u64, coverage: u64) -> i64 {
         let count = self.terms.len();
         let specific: Vec<&Term> =
@@ -86,12 +99,15 @@ impl Evidence {
         let covered = coverage * log2(ONE * count as u64) / ONE;
         let gain =
             85 * self.shared_terms() + 244 * score + 84 * covered + 69 * topical + 202 * named * ONE / root(count);
-        // Few subjects have more than 16 terms, so the fit says nothing against a longer question.
+        // The penalty for length stops at 16 terms: few subjects are longer, so the fit has no data beyond that.
         let loss = 150 * unknown + 123 * root(count.min(16));
         (gain.cast_signed() - loss.cast_signed()) / 100 - 2_890
     }
 
-    /// A young repository lacks many ordinary words. There, half of them are enough if one names a symbol or a file.
+    /// Whether a question gets an answer in a repository with a short history.
+    ///
+    /// Such a repository lacks many ordinary words. So it is enough that half of the terms are known, if the question
+    /// also names the `first` file or one of its symbols. Otherwise a simpler formula for the support decides.
     fn fits_young_repository(&self, first: FileId, coverage: u64) -> bool {
         let unknown = self.terms.iter().filter(|it| it.files.is_empty() && it.recent_commits == 0).count() as u64;
         let is_named = self.signals[first].defines + self.signals[first].file_name > 0;

@@ -1,6 +1,8 @@
-//! Finds the words of a question that has no blanks. The index is the dictionary.
+//! Splits a question into words if it is written without spaces, as Chinese and Japanese are.
 //!
-//! Many pairs of letters lie across two words, and no file has them. They must not count as unknown words.
+//! The word index stores such text as overlapping pairs of letters, and serves as the dictionary here. In a question,
+//! many pairs span the boundary between two words, so no file has them. The ranking must not count those pairs as
+//! unknown words.
 
 use crate::error::Error;
 use crate::snapshot::{Field, Snapshot};
@@ -9,7 +11,7 @@ use crate::words::{is_unspaced, runs};
 /// The letters of Chinese question words and particles.
 const STOP_LETTERS: &str = "哪什么麼怎何吗嗎呢吧的了是在这這那些";
 
-/// The words, with each sentence among them taken apart.
+/// Returns the words in `asked`, with each text without spaces split further, unless a file defines it as a name.
 pub(super) fn words<'a>(snapshot: &Snapshot, asked: &[&'a str]) -> Result<Vec<&'a str>, Error> {
     let mut words = Vec::new();
     for word in asked {
@@ -24,7 +26,8 @@ pub(super) fn words<'a>(snapshot: &Snapshot, asked: &[&'a str]) -> Result<Vec<&'
     Ok(if words.is_empty() { asked.to_vec() } else { words })
 }
 
-/// The stretches of known pairs, and the unknown words between them.
+/// Splits a sentence into words. Each stretch of overlapping pairs that the index knows is one word. The text between
+/// those stretches goes through `unknown_words`.
 fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error> {
     let starts: Vec<usize> = sentence.char_indices().map(|(at, _)| at).chain([sentence.len()]).collect();
     let mut known: Vec<(usize, usize)> = Vec::new();
@@ -50,7 +53,8 @@ fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error
     Ok(words)
 }
 
-/// Leaves out question words. Hiragana and single letters are mostly particles and endings.
+/// The words in a text that the index does not know. Question words are left out. So are Hiragana and single letters,
+/// because they are mostly particles and endings.
 fn unknown_words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it| matches!(it, '\u{3040}'..='\u{309f}') || STOP_LETTERS.contains(it))
         .filter(|it| it.chars().count() > 1)

@@ -1,7 +1,8 @@
-//! Groups source files into candidates for blocks.
+//! Suggests new blocks for `View::xray`, by grouping the source files that are in no block.
 //!
-//! A file belongs to its nearest package. Outside of packages it belongs to its first folder that has a telling name.
-//! A group of tests alone joins the group that most of its references go to.
+//! Files with the same *home* folder form a group. A file's home is the nearest package around it, such as a folder
+//! with a `Cargo.toml`. Outside of packages, it is the outermost folder whose name is not generic like `src`. A group
+//! that has only tests joins the group to which most of its references go.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,10 +26,10 @@ const MANIFESTS: [(&str, &str); 8] = [
     ("build.gradle", "gradle test"),
     ("build.gradle.kts", "gradle test"),
 ];
-/// Folders that only hold other parts.
+/// Generic folder names, which say nothing about the code inside.
 const CONTAINERS: [&str; 12] =
     ["src", "lib", "pkg", "cmd", "internal", "modules", "packages", "main", "java", "com", "org", "io"];
-/// Leaves room for a number, and for the name of a check.
+/// The length at which a suggested name is cut. This leaves room to append a number, and the name of a check.
 const NAME_BYTES_MAX: usize = 40;
 
 #[derive(Default)]
@@ -38,6 +39,8 @@ struct Group<'a> {
     files: BTreeSet<FileId>,
 }
 
+/// Suggests a block for each group of `unowned` files, the largest group first. `uses` lists, for each file of the
+/// snapshot, the files that it uses.
 pub(super) fn suggestions(
     view: View<'_>,
     unowned: &[FileId],
@@ -46,7 +49,8 @@ pub(super) fn suggestions(
 ) -> Vec<Suggestion> {
     let homes: Vec<&str> = view.snapshot.files().iter().map(|it| home(view, &it.path)).collect();
     let mut groups = BTreeMap::<&str, Group<'_>>::new();
-    // A command cannot show such a name faithfully.
+    // Skip paths with control characters, backslashes or wildcards: the suggested command could not show them
+    // faithfully.
     let is_plain = |path: &str| !path.contains(|it: char| it.is_control() || "\\*?".contains(it));
     for file in unowned.iter().copied().filter(|it| is_plain(view.path(*it))) {
         let home = homes[file];
@@ -59,7 +63,7 @@ pub(super) fn suggestions(
         used.remove(tests);
         let all: usize = used.values().sum();
         let has_code = |home: &str| groups.get(home).is_some_and(|group| !is_tests(group));
-        // The tested group gets more than two thirds of the references.
+        // The tests join a group only if it has code, and gets more than two thirds of their outgoing references.
         let tested = used.into_iter().find(|&(home, count)| 3 * count > 2 * all && has_code(home));
         if let Some((tested, _)) = tested
             && let Some(joining) = groups.remove(tests)
@@ -75,6 +79,7 @@ pub(super) fn suggestions(
     groups.iter().map(|it| suggestion(view, it, uses, &homes, &mut taken)).collect()
 }
 
+/// The entry of `MANIFESTS` for `folder`. Returns `None` if the folder is not a package.
 fn manifest(view: View<'_>, folder: &str) -> Option<(&'static str, &'static str)> {
     let has_file = |name: &str| kinds::join(folder, name).is_some_and(|path| view.snapshot.find(&path).is_some());
     MANIFESTS.into_iter().find(|(name, _)| has_file(name))
@@ -132,25 +137,28 @@ fn suggestion(
     Suggestion { name, paths, files: u32::try_from(group.files.len()).unwrap_or(u32::MAX), reason, command }
 }
 
-/// Few patterns that cover the group's files, and no source file of another group or block.
+/// A short list of patterns that cover the group's files, and no source file of another group or block.
+///
+/// A file gets the outermost folder in its home that holds no such foreign file. Failing that, it gets `*.EXTENSION` in
+/// its own folder, or its exact path if that pattern would match a foreign file.
 fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
     let files = view.snapshot.files();
     let others = files
         .iter()
         .enumerate()
         .filter(|(id, it)| matches!(it.role, Role::Code | Role::Test) && !group.files.contains(id));
-    let mut shared = BTreeSet::from([""]);
-    let mut shared_kinds = BTreeSet::new();
+    let mut foreign_folders = BTreeSet::from([""]);
+    let mut foreign_kinds = BTreeSet::new();
     for path in others.map(|(_, file)| file.path.as_str()) {
-        shared.extend(folders_above(path));
-        shared_kinds.insert((folder(path), kinds::extension(path)));
+        foreign_folders.extend(folders_above(path));
+        foreign_kinds.insert((folder(path), kinds::extension(path)));
     }
     let pattern = |file: &FileId| {
         let path = files[*file].path.as_str();
         let kind = (folder(path), kinds::extension(path));
-        match folders_above(path).find(|it| it.len() >= homes[*file].len() && !shared.contains(it)) {
+        match folders_above(path).find(|it| it.len() >= homes[*file].len() && !foreign_folders.contains(it)) {
             Some(own) => own.to_owned(),
-            None if shared_kinds.contains(&kind) => path.to_owned(),
+            None if foreign_kinds.contains(&kind) => path.to_owned(),
             None => {
                 let (parent, extension) = kind;
                 kinds::join(parent, &format!("*.{extension}")).unwrap_or_default()
@@ -160,7 +168,8 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
     Vec::from_iter(group.files.iter().map(pattern).collect::<BTreeSet<_>>())
 }
 
-/// A name that the journal accepts. It has as many of the folder's last parts as it needs to be new.
+/// Chooses a block name that the journal accepts and that is not in `taken`, and adds it to `taken`. The name uses as
+/// few of the folder's last parts as possible. If even the whole path is taken, a number is appended.
 fn free_name(folder: &str, taken: &mut BTreeSet<String>) -> String {
     let spelled = |text: &str| {
         let lower = text.to_lowercase();

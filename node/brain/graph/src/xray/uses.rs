@@ -1,4 +1,6 @@
-//! The references that X-RAY trusts. A name alone is too weak to claim a dependency.
+//! Selects the links between files that X-RAY, the brain's report on blocks, treats as dependencies.
+//!
+//! An import or a shared package must confirm a link. An equal name alone is too weak to claim a dependency.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +9,11 @@ use crate::kinds::{self, Language};
 use crate::snapshot::FileId;
 use crate::view::View;
 
-/// For each source file, the files that it uses with an import.
+/// For each file of the snapshot, the files that it uses through a confirmed link. The list is empty unless the file is
+/// source code.
 pub(super) fn all(view: View<'_>) -> Result<Vec<Vec<FileId>>, Error> {
     let files = view.snapshot.files();
-    // Rust imports another crate by a name that only its manifest has.
+    // Rust imports another crate by a name that is only in its `Cargo.toml`, so collect these names first.
     let mut crates = BTreeMap::new();
     for (id, file) in files.iter().enumerate() {
         if kinds::file_name(&file.path) == "Cargo.toml"
@@ -39,6 +42,7 @@ fn imported_by(view: View<'_>, user: FileId, crates: &BTreeMap<&str, String>) ->
     Ok(trusted.map(|link| link.file).collect())
 }
 
+/// The name by which Rust code imports the crate, from the text of its `Cargo.toml`. `None` if it has no package name.
 pub(crate) fn crate_name(manifest: &str) -> Option<String> {
     let (_, package) = manifest.split_once("[package]")?;
     let mut settings = package.lines().filter_map(|line| line.split_once('='));

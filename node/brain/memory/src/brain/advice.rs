@@ -1,4 +1,7 @@
-//! The four queries, with what the records and the organism add to them.
+//! Answers `seek`, `impact`, `context` and `north`. The snapshot gives the hits, and this module adds the *advice*: the
+//! stored records that concern the question or its hits and, for some queries, the blocks and the caller's mission.
+//!
+//! These records are notes, locks on paths, and the *soul*, which is the handover document that `north` shows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,15 +18,16 @@ use crate::error::Error;
 
 /// The most notes, and the most locks, in one answer.
 const RECORDS_MAX: usize = 10;
-/// The budget of a context that names none.
+/// The budget in bytes for a `context` request that sets no budget.
 const CONTEXT_BYTES: u32 = 16_000;
-/// A note on a later hit of a search is shown only if its words match.
+/// `seek` shows the notes about this many of its first hits. Any other note is shown only if its words match the
+/// question.
 const FIRST_HITS: usize = 3;
-/// Terms that say nothing about a subject.
+/// Words that are ignored when a question is matched against notes.
 const FILLERS: &str =
     "the and for with that this from are not of to in is it on be an as at by or do how what where when which why we";
 
-/// What a query wants to see of the records.
+/// Says which records a query should show.
 #[derive(Default)]
 struct Interest<'a> {
     /// The words of the question.
@@ -32,13 +36,15 @@ struct Interest<'a> {
     files: Vec<String>,
     /// The files whose locks matter.
     locked: Vec<String>,
-    /// The bytes that the notes' texts may have.
+    /// The most bytes for the texts of all notes together. `None` means no limit.
     budget: Option<usize>,
+    /// Whether the query is `north`, which also shows the soul and the notes that the latest mission carried forward.
     is_orientation: bool,
 }
 
+/// The paths of an answer's hits, with the targets first.
 fn paths(answer: &Answer) -> Vec<String> {
-    // The notes and locks of a target matter most, although an impact lists its tests first.
+    // An impact lists its tests first, but the notes and locks of its targets matter most.
     let mut hits = Vec::from_iter(&answer.hits);
     hits.sort_by_key(|it| it.kind != HitKind::Target);
     hits.into_iter().map(|it| it.anchor.path.clone()).collect()
@@ -55,7 +61,7 @@ impl Call<'_> {
         self.advise_on_change(self.brain.view.impact(request)?, None)
     }
 
-    /// Adds blocks, notes and locks for the hits, and for a file that does not exist yet.
+    /// Adds the blocks, notes and locks for the answer's hits, and for `new_file`, a file that does not exist yet.
     pub(super) fn advise_on_change(&self, mut answer: Answer, new_file: Option<&String>) -> Result<Answer, Error> {
         let files: Vec<String> = new_file.cloned().into_iter().chain(paths(&answer)).collect();
         answer.blocks = self.blocks_of(&files);
@@ -87,8 +93,10 @@ impl Call<'_> {
         blocks.filter(|it| files.iter().map(String::as_str).any(members(it))).map(|it| it.name.clone()).collect()
     }
 
+    /// Adds the locks and notes that `interest` selects, and for `north` the soul. If the answer abstains but a note
+    /// matches the words of the question, the verdict becomes `verify`.
     fn advise(&self, mut answer: Answer, interest: &Interest<'_>) -> Result<Answer, Error> {
-        // A query needs only the snapshot, so a broken store must not stop it.
+        // The hits need only the snapshot. So if the store is broken, return them with a warning instead of failing.
         let memory = match self.memory() {
             Ok(memory) => memory,
             Err(error) => {
@@ -118,7 +126,7 @@ impl Call<'_> {
             answer.verdict = Verdict::Verify;
             answer.reason = "no file matches, but a note does".to_owned();
             answer.weak_hits.clear();
-            // The rate was that of abstaining, and history says nothing about notes.
+            // Drop the hit rate: it was measured for `abstain`, and no rate is measured for notes.
             answer.hit_rate = None;
         }
         if interest.is_orientation
@@ -138,26 +146,32 @@ impl Call<'_> {
         let fillers = words::terms(FILLERS);
         let asked: BTreeSet<String> =
             words::terms(interest.words).into_iter().filter(|it| !fillers.contains(it)).collect();
-        // Half of a short question must match, and three terms of a long one.
+        // A note matches if it has half of the question's terms. Three terms are always enough.
         let needed = asked.len().div_ceil(2).clamp(1, 3);
-        // Only a mission's carry-forward has no signature.
-        let last_carried = notes.iter().find(|it| it.sealed.is_none()).map(|it| &it.body.author);
+        // A note without a signature was carried forward by an ended mission. The newest such note has the latest
+        // mission as its author.
+        let latest_carrying_author = notes.iter().find(|it| it.sealed.is_none()).map(|it| &it.body.author);
         let view = &self.brain.view;
-        // In reverse, so that a repeated file keeps its first position.
+        // Map each file to its position. Collect in reverse, so that a repeated file keeps its first position.
         let files: BTreeMap<&str, usize> =
             interest.files.iter().enumerate().rev().map(|(at, it)| (it.as_str(), at)).collect();
+        // The blob ids let a note find its file after a rename.
         let blob_of = |path: &&str| {
             view.snapshot.find(path).map(|it| (view.snapshot.files()[it].blob.to_string(), view.path(it)))
         };
         let blobs: BTreeMap<String, &str> = files.keys().filter_map(blob_of).collect();
         let rank = |note: &Entry| {
             let terms = asked.iter().filter(|it| note.terms().contains(*it)).count();
+            // A *pin* is a place in the code that the note is about. Pins of another repository's note do not apply
+            // here.
             let pins = note.body.pins.iter().filter(|_| !memory.is_foreign(note) && !files.is_empty());
             let positions = pins.flat_map(|it| it.files(view, &blobs)).filter_map(|it| files.get(it).copied());
             Rank {
                 terms: if terms >= needed { terms } else { 0 },
                 file: positions.min().map(Reverse),
-                is_carried: interest.is_orientation && note.sealed.is_none() && Some(&note.body.author) == last_carried,
+                is_carried: interest.is_orientation
+                    && note.sealed.is_none()
+                    && Some(&note.body.author) == latest_carrying_author,
             }
         };
         let mut ranked: Vec<_> = notes.iter().map(|note| (rank(note), *note)).collect();
@@ -166,6 +180,8 @@ impl Call<'_> {
         ranked
     }
 
+    /// Adds the soul document to `answer`, with counts of its fresh and broken citations. If the document has changed
+    /// or is gone since the record `soul` was stored, only that record is added.
     fn add_soul(&self, memory: &Memory<'_>, soul: &Entry, answer: &mut Answer) -> Result<(), Error> {
         let view = self.brain.view;
         let record = memory.show(soul)?;
@@ -190,18 +206,19 @@ impl Call<'_> {
     }
 }
 
-/// How much a note matters to a query. The default is not at all.
+/// How much a note matters to a query. Ranks compare field by field, in this order. A note with the default rank is
+/// not shown.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     /// The number of matching terms.
     terms: usize,
     /// Whether the latest mission has carried it forward.
     is_carried: bool,
-    /// The first hit that it is about.
+    /// The position in `Interest::files` of the first file that the note is about. An earlier file ranks higher.
     file: Option<Reverse<usize>>,
 }
 
-/// The records of a kind that still hold, newest first.
+/// The records of a kind that apply to the caller and are still valid, newest first.
 fn current<'m>(memory: &'m Memory<'_>, kind: Kind) -> impl Iterator<Item = &'m Entry> {
     memory.reached().rev().map(|it| &**it).filter(move |it| it.body.kind == kind && memory.is_current(it))
 }

@@ -1,7 +1,8 @@
-//! Finds the symbols that differ between two commits.
+//! Finds the symbols that differ between two commits, when `impact` is asked about `OLD..NEW`. They become
+//! the *targets* whose users `impact` then follows.
 //!
-//! It compares the text of each symbol, so no attribute of the repository can hide a change as it can in a diff. A change
-//! outside all symbols counts for the whole file, unless it is a line comment.
+//! The text of each symbol is compared directly, because a repository's git attributes could hide a change from a diff.
+//! A change outside all symbols marks the whole file as changed, unless it only affects empty lines or line comments.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ struct Version {
 }
 
 impl Version {
-    /// The name and the lines of each symbol.
+    /// The name of each symbol, with the text of its lines.
     fn symbols(&self) -> BTreeSet<(&str, Vec<&str>)> {
         let lines: Vec<&str> = self.text.lines().collect();
         let part = |it: Lines| {
@@ -35,17 +36,18 @@ impl Version {
     }
 
     /// The lines outside all symbols, without empty lines and line comments.
-    fn rest(&self, comment: &str) -> Vec<&str> {
+    fn lines_outside_symbols(&self, comment_prefix: &str) -> Vec<&str> {
         let mut symbols = self.extraction.symbols.iter().peekable();
-        let mut covered = 0;
+        let mut last_covered_line = 0;
         let is_outside = |(number, _): &(u32, &str)| {
             while let Some(symbol) = symbols.next_if(|it| it.lines.first <= *number) {
-                covered = covered.max(symbol.lines.last);
+                last_covered_line = last_covered_line.max(symbol.lines.last);
             }
-            *number > covered
+            *number > last_covered_line
         };
-        // `//go:build` and its like are orders to the compiler.
-        let is_comment = |line: &str| line.is_empty() || (line.starts_with(comment) && !line.starts_with("//go:"));
+        // A line such as `//go:build` is a directive to the compiler, and not a comment.
+        let is_comment =
+            |line: &str| line.is_empty() || (line.starts_with(comment_prefix) && !line.starts_with("//go:"));
         (1..)
             .zip(self.text.lines())
             .filter(is_outside)
@@ -55,7 +57,10 @@ impl Version {
     }
 }
 
-/// The change of `old..new`. Adds a hit for each changed file to `answer`.
+/// Computes the change of `old..new`, and adds a hit for each changed file to `answer`.
+///
+/// `new` must be empty or the snapshot's commit. If `old` is empty, every file counts as added. With three dots, the
+/// change starts at the merge base of the two commits.
 pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut Answer) -> Result<Change<'a>, Error> {
     let commit = view.snapshot.commit();
     // The third dot of `OLD...NEW` is at the start of `new`.
@@ -78,7 +83,8 @@ pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut An
     }
     let mut differences: Vec<Difference> =
         view.repository.differences(&[(old, commit)])?.into_iter().flatten().collect();
-    // A snapshot cannot say whether a deleted path was permitted, unless all are.
+    // Leave out deleted files unless all paths are permitted: a snapshot cannot tell whether a path that it lacks may
+    // be shown.
     let permits_all = view.snapshot.patterns().iter().any(|it| it == "**");
     differences.retain(|it| view.snapshot.find(&it.path).is_some() || permits_all);
     if !permits_all {
@@ -88,6 +94,8 @@ pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut An
     compare(view, old, differences, answer)
 }
 
+/// Compares the old and the new version of each differing file. If there are too many files, the change stays empty,
+/// and `answer` gets the reason.
 fn compare<'a>(
     view: &View<'a>,
     old_commit: ObjectId,
@@ -108,30 +116,31 @@ fn compare<'a>(
     for difference in &differences {
         let old = old_version(view, difference)?;
         let symbols = old.extraction.symbols.iter().filter(|it| it.kind != SymbolKind::Section);
-        let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
+        let mut removed_here: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
             answer.hits.push(deleted(old_commit, &difference.path, &old.text));
             change.gaps.note_deleted(&difference.path, &old.text, &old.extraction);
-            change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
-            removed.append(&mut gone);
+            change.walk.start_removed(&difference.path, &old.text, &old.extraction, &removed_here)?;
+            removed.append(&mut removed_here);
             continue;
         };
         let new = Version { text: view.text(file)?, extraction: view.snapshot.extraction(file)? };
         for symbol in &new.extraction.symbols {
-            gone.remove(&symbol.name);
+            removed_here.remove(&symbol.name);
         }
         change.gaps.note(&difference.path, &new.text, &new.extraction);
         if difference.old.is_some() && new.extraction.outcome == Outcome::Ingested {
             change.gaps.note_old_version(&difference.path, &old.extraction);
         }
-        change.walk.start_removed(&difference.path, &old.text, &old.extraction, &gone)?;
-        removed.append(&mut gone);
+        change.walk.start_removed(&difference.path, &old.text, &old.extraction, &removed_here)?;
+        removed.append(&mut removed_here);
         let names: BTreeSet<String> =
             old.symbols().symmetric_difference(&new.symbols()).map(|&(name, _)| name.to_owned()).collect();
-        let comment = if Language::of(&difference.path) == Some(Language::Python) { "#" } else { "//" };
+        let comment_prefix = if Language::of(&difference.path) == Some(Language::Python) { "#" } else { "//" };
         let is_parsed = [&old, &new].iter().all(|it| it.extraction.outcome == Outcome::Ingested)
             && view.snapshot.files()[file].role != Role::Document;
-        let is_whole = !is_parsed || old.rest(comment) != new.rest(comment);
+        let is_whole =
+            !is_parsed || old.lines_outside_symbols(comment_prefix) != new.lines_outside_symbols(comment_prefix);
         let reason = match (difference.old, names.is_empty()) {
             (None, _) => "added".to_owned(),
             (_, true) => "changed".to_owned(),
@@ -158,10 +167,12 @@ fn deleted(commit: ObjectId, path: &str, text: &str) -> Hit {
     }
 }
 
+/// The target for the symbols that the change removes.
 fn removed_symbols(view: &View<'_>, removed: BTreeSet<String>) -> Result<Target, Error> {
     let mut names = BTreeSet::new();
     for name in removed {
-        // Where another file defines the name, only a distinctive one says that its users meant the removed symbol.
+        // If another file still defines the name, its users may mean that definition. Then keep the name only if it is
+        // a compound, which is unlikely to be equal by coincidence.
         if crate::words::is_compound(&name) || view.snapshot.definitions(&name)?.is_empty() {
             names.insert(name);
         }
@@ -169,6 +180,7 @@ fn removed_symbols(view: &View<'_>, removed: BTreeSet<String>) -> Result<Target,
     Ok(Target { file: None, names, is_whole: false })
 }
 
+/// A file as it was before the change. The version is empty if the file is new, or if its old blob cannot be read.
 fn old_version(view: &View<'_>, difference: &Difference) -> Result<Version, Error> {
     let is_source = Language::of(&difference.path).is_some();
     let Some(Blob::Bytes(bytes)) = difference.old.map(|it| view.repository.read(it)).transpose()? else {

@@ -1,4 +1,7 @@
-//! What an impact cannot know, because no parser has read a file. An unknown kind of file counts as code.
+//! Collects the *gaps* of an `impact`: files that no parser has fully read, so that their users may be missing.
+//!
+//! A changed file of unparsed code makes the answer abstain. Other gaps mostly add a *limit*, which is a warning in the
+//! answer. A file of an unknown kind is treated as code.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +11,8 @@ use crate::kinds::{self, Language, Role};
 use crate::snapshot::{File, Snapshot};
 use crate::view::{counted, some_of};
 
-/// Extensions, or else whole names, of files that define nothing which code could call.
+/// The extensions of data files, which define nothing that code could call. A file without an extension is listed by
+/// its whole name.
 const DATA: &str = "json jsonc jsonl yaml yml toml ini cfg conf properties env xml xsd csv tsv txt lock sum mod snap golden \
     po pot pem crt der svg png jpg jpeg gif ico webp woff woff2 ttf otf mp3 mp4 gitignore gitattributes gitkeep \
     dockerignore editorconfig mailmap codeowners license copying notice authors readme changelog changes news version";
@@ -56,8 +60,11 @@ fn language(path: &str, text: &str) -> String {
 /// The changed files that no parser has read completely, each with its language.
 #[derive(Default)]
 pub(super) struct Gaps {
+    /// Code in which the brain found no structure, or for which it has no parser.
     code: BTreeSet<String>,
+    /// Data files. The brain does not know which code reads them.
     data: BTreeSet<String>,
+    /// Source files that the brain has understood only in part.
     partial: BTreeSet<String>,
 }
 
@@ -66,15 +73,16 @@ fn listed(files: &BTreeSet<String>) -> String {
 }
 
 impl Gaps {
-    /// Notes a changed file. A document is no gap, because no code calls it.
-    pub(super) fn note(&mut self, path: &str, text: &str, read: &Extraction) {
+    /// Records a changed file if it is a gap. A document is never a gap, because no code calls it.
+    pub(super) fn note(&mut self, path: &str, text: &str, extraction: &Extraction) {
         let language = language(path, text);
         let is_script = text.starts_with("#!");
         if Language::of(path).is_some() {
-            let has_structure = !(read.symbols.is_empty() && read.references.is_empty() && read.imports.is_empty());
+            let has_structure =
+                !(extraction.symbols.is_empty() && extraction.references.is_empty() && extraction.imports.is_empty());
             let files = if has_structure { &mut self.partial } else { &mut self.code };
-            if read.outcome != Outcome::Ingested {
-                files.insert(format!("{path} ({language}: {})", read.reason));
+            if extraction.outcome != Outcome::Ingested {
+                files.insert(format!("{path} ({language}: {})", extraction.reason));
             }
         } else if is_script || Role::of(kinds::file_name(path), "") != Role::Document {
             let files = if is_data(path) && !is_script { &mut self.data } else { &mut self.code };
@@ -82,22 +90,26 @@ impl Gaps {
         }
     }
 
-    /// Notes a deleted file. Without symbols, no name leads to the files that have imported it.
-    pub(super) fn note_deleted(&mut self, path: &str, text: &str, read: &Extraction) {
-        self.note(path, text, read);
-        if read.outcome == Outcome::Ingested && read.symbols.is_empty() {
+    /// Like `note`, for a deleted file. The users of a deleted file are found by its symbols, so a file that defined no
+    /// symbol is a gap too.
+    pub(super) fn note_deleted(&mut self, path: &str, text: &str, extraction: &Extraction) {
+        self.note(path, text, extraction);
+        if extraction.outcome == Outcome::Ingested && extraction.symbols.is_empty() {
             self.partial.insert(format!("{path} (deleted, and defined no name)"));
         }
     }
 
-    /// Notes a source file if its removed symbols may be unknown.
-    pub(super) fn note_old_version(&mut self, path: &str, read: &Extraction) {
-        if Language::of(path).is_some() && read.outcome != Outcome::Ingested {
+    /// Records a source file whose old version was not fully parsed, because some removed symbols may then be unknown.
+    pub(super) fn note_old_version(&mut self, path: &str, extraction: &Extraction) {
+        if Language::of(path).is_some() && extraction.outcome != Outcome::Ingested {
             self.partial.insert(format!("the old version of {path}"));
         }
     }
 
-    /// Abstains for unparsed code, and for data that the question names. Most commits change some data, so there data is a limit.
+    /// Adds the gaps to `answer`. Unparsed code changes the verdict to `abstain`.
+    ///
+    /// A data file does so too if `is_named`, which means that the question names a file or symbol and not two commits.
+    /// Between commits, a data file only adds a limit, because most commits change some data.
     pub(super) fn qualify(mut self, answer: &mut Answer, is_named: bool) {
         if is_named {
             self.code.append(&mut self.data);
@@ -119,7 +131,8 @@ impl Gaps {
     }
 }
 
-/// Names the source files in which the brain cannot find a caller.
+/// A limit that lists the snapshot's unparsed source files, because they may contain callers that the brain cannot see.
+/// Returns `None` if there is no such file.
 pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
     let is_unparsed = |it: &&File| match Language::of(&it.path) {
         Some(_) => !it.outcome.is_read() || (it.role == Role::Generated && it.outcome == Outcome::Degraded),

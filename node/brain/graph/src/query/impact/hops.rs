@@ -1,4 +1,8 @@
-//! Follows confirmed uses backwards, from symbol to symbol. [`Source`] says which uses are confirmed.
+//! The main search of `impact`: walks from the changed symbols to the symbols that use them, then to their users, and
+//! so on.
+//!
+//! Each step into a using file is a *hop*, and that file is then *reached*. The walk follows only *confirmed* uses:
+//! those for which [`Source`] finds more evidence than an equal name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,7 +17,8 @@ use crate::snapshot::{FileId, Link};
 use crate::view::{Place, View};
 use crate::xray::crate_name;
 
-/// A reached file is a hub if it leads to more new files than this. Behind a hub is most of a program.
+/// A reached file is a *hub* if it leads to more new files than this. The walk stops at a hub, because it would
+/// otherwise reach most of the program.
 pub(super) const USERS_MAX: usize = 5;
 
 /// What has happened to the [`AffectedSymbols`].
@@ -28,6 +33,7 @@ enum Extent {
 /// Symbols of one file whose users are reached.
 struct AffectedSymbols {
     source: Rc<Source>,
+    /// Indices into the symbols of `source`.
     symbols: BTreeSet<usize>,
     extent: Extent,
 }
@@ -38,7 +44,9 @@ pub(super) struct Walk<'a> {
     sources: BTreeMap<FileId, Rc<Source>>,
     /// The name of each Rust crate, by its manifest.
     crates: BTreeMap<FileId, String>,
+    /// The file and index of each symbol that the walk has already taken up.
     followed: BTreeSet<(FileId, usize)>,
+    /// The symbols whose users the next hop looks for.
     next: Vec<AffectedSymbols>,
 }
 
@@ -47,6 +55,7 @@ impl<'a> Walk<'a> {
         Walk { view, sources: BTreeMap::new(), crates: BTreeMap::new(), followed: BTreeSet::new(), next: Vec::new() }
     }
 
+    /// Builds the `Source` for one version of a file. The nearest `Cargo.toml` gives the name of its crate.
     fn read(&mut self, path: &str, text: &str, extraction: Extraction) -> Result<Rc<Source>, Error> {
         let snapshot = self.view.snapshot;
         let mut folders = path.rmatch_indices('/').map(|(slash, _)| &path[..=slash]).chain([""]);
@@ -67,7 +76,7 @@ impl<'a> Walk<'a> {
         Ok(self.sources.entry(file).or_insert(source).clone())
     }
 
-    /// Starts at the symbols of a file that `is_changed` accepts.
+    /// Starts at the symbols of a file that `is_changed` accepts, or at all its symbols if `is_whole`.
     pub(super) fn start(
         &mut self,
         file: FileId,
@@ -98,7 +107,8 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Adds the file's own users of the symbols: a private function reaches others through its callers.
+    /// Queues the symbols in `pending` for the next hop, together with their users in the same file. Those users are
+    /// needed because a private function affects other files only through its callers.
     fn follow(&mut self, file: FileId, mut pending: Vec<usize>, extent: Extent) -> Result<(), Error> {
         let source = self.source(file)?;
         let mut symbols = BTreeSet::new();
@@ -107,7 +117,8 @@ impl<'a> Walk<'a> {
                 symbols.insert(at);
                 if extent != Extent::WholeFile {
                     // A file counts as linked to itself.
-                    pending.extend(source.uses(&source, at, true).into_iter().filter_map(|it| source.around(it)));
+                    let is_linked = true;
+                    pending.extend(source.uses(&source, at, is_linked).into_iter().filter_map(|it| source.around(it)));
                 }
             }
         }
@@ -136,35 +147,38 @@ impl<'a> Walk<'a> {
         Ok(links)
     }
 
-    /// The source files within [`HOPS`] of the start, and the hubs at which the walk has stopped.
+    /// Runs the walk. Returns the source files within [`HOPS`] of the start, and the hubs at which the walk stopped.
     pub(super) fn finish(mut self) -> Result<(BTreeMap<FileId, Reached>, BTreeSet<FileId>), Error> {
         let mut all = BTreeMap::<FileId, Reached>::new();
         let mut hubs = BTreeSet::new();
         let files = self.view.snapshot.files();
         for hops in 1..=HOPS {
             let mut users = BTreeMap::<FileId, Vec<usize>>::new();
-            let passes_on = |file: FileId| hops < HOPS && files[file].role != Role::Test;
+            let continues_from = |file: FileId| hops < HOPS && files[file].role != Role::Test;
             'frontier: for affected in std::mem::take(&mut self.next) {
                 let mut found = Vec::new();
-                let mut new = 0;
+                let mut new_files = 0;
                 for link in self.candidates(&affected)? {
+                    // A file is new if no earlier hop has reached it.
                     let is_new = all.get(&link.file).is_none_or(|it| it.hops == hops);
-                    if is_new || passes_on(link.file) {
+                    if is_new || continues_from(link.file) {
                         let visit = affected.visit(&*self.source(link.file)?, link, hops);
-                        new += usize::from(is_new && visit.is_some());
+                        new_files += usize::from(is_new && visit.is_some());
                         found.extend(visit);
                     }
-                    if hops > 1 && new > USERS_MAX {
+                    // Drop all users of a hub. The first hop has no such limit, so direct users are always reached.
+                    if hops > 1 && new_files > USERS_MAX {
                         hubs.extend(affected.source.file);
                         continue 'frontier;
                     }
                 }
                 for (reached, symbols) in found {
                     let file = reached.place.file;
+                    // Keep the way with the fewest hops, and among those the one with the strongest link.
                     if all.get(&file).is_none_or(|it| it.hops == hops && it.weight < reached.weight) {
                         all.insert(file, reached);
                     }
-                    users.entry(file).or_default().extend(symbols.into_iter().filter(|_| passes_on(file)));
+                    users.entry(file).or_default().extend(symbols.into_iter().filter(|_| continues_from(file)));
                 }
             }
             for (file, symbols) in users {
@@ -176,7 +190,8 @@ impl<'a> Walk<'a> {
 }
 
 impl AffectedSymbols {
-    /// How a file uses these symbols, and in which of its own symbols.
+    /// Checks whether the file `user` uses these symbols. Returns the use to show in the answer, and the indices of the
+    /// user's own symbols that contain a use. Returns `None` if the file is not reached.
     fn visit(&self, user: &Source, link: Link, hops: u32) -> Option<(Reached, Vec<usize>)> {
         let source = &*self.source;
         let file = link.file;
@@ -185,14 +200,14 @@ impl AffectedSymbols {
             let lines = user.uses(source, *at, link.is_certain).into_iter();
             uses.extend(lines.map(|line| (&source.symbols()[*at].name, user.around(line), line)));
         }
-        // Within a package, an equal name is enough for a certain link.
+        // In a language with packages, a link can be certain without any import. There, look for the import itself.
         let mut imports = user.extraction.imports.iter().map(|it| kinds::file_name(&it.target));
         let is_imported =
             link.is_certain && (!user.has_packages() || imports.any(|it| it == kinds::stem(&source.path)));
         if uses.is_empty() && !(self.extent == Extent::WholeFile && is_imported) {
             return None;
         }
-        // A use in a function says more than its import.
+        // Show a use inside a symbol rather than an import line, and among those the use of the longest name.
         let shown = uses.iter().rev().max_by_key(|(name, symbol, _)| (symbol.is_some(), name.len()));
         let place = shown.map_or(Place::whole(file), |&(_, symbol, line)| match symbol {
             Some(at) => Place::of(file, &user.symbols()[at]),

@@ -1,4 +1,9 @@
-//! Follows equal names backwards through linked files. This finds calls on values of unknown type, and many coincidences.
+//! The looser search of `impact`: finds the users of a change by equal names alone, among the files that link to it.
+//!
+//! A *target* is what has changed in one file. A file that uses a name of a target is *reached* in one *hop*, and
+//! becomes a target for the next hop. Unlike the module `hops`, this search needs no proof that the name means the same
+//! symbol.
+//! So it also finds calls on values of unknown type, but many of its matches are coincidences.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +15,7 @@ use crate::snapshot::{FileId, Snapshot};
 use crate::view::Place;
 use crate::words;
 
-/// How far references are followed.
+/// The most hops for which references are followed.
 pub(super) const HOPS: u32 = 3;
 
 /// What has changed in one file.
@@ -24,12 +29,14 @@ pub(in crate::query) struct Target {
 
 /// A file that a change reaches.
 pub(in crate::query) struct Reached {
-    /// The first use.
+    /// The use that the answer shows.
     pub(in crate::query) place: Place,
     pub(super) hops: u32,
-    /// The file that it uses, and a name there.
+    /// The file that the reached file uses. `None` if it uses a removed symbol.
     pub(super) through: Option<FileId>,
+    /// The used name. `None` if the reached file only depends on `through` as a whole.
     pub(super) name: Option<String>,
+    /// The weight of the link to `through`.
     pub(in crate::query) weight: u32,
 }
 
@@ -42,7 +49,8 @@ impl Target {
         Ok(Target::new(place.file, &extraction, names, is_whole))
     }
 
-    /// Adds the file's own symbols that use one of the names: a private function reaches others through its callers.
+    /// Builds the target for the changed `names`, and adds the symbols of the same file that use them, directly or not.
+    /// Those are needed because a private function affects other files only through its callers.
     pub(super) fn new(file: FileId, extraction: &Extraction, mut names: BTreeSet<String>, is_whole: bool) -> Target {
         if is_whole {
             names.extend(extraction.symbols.iter().map(|it| it.name.clone()));
@@ -59,12 +67,13 @@ impl Target {
     }
 }
 
-/// Whether a place includes a symbol of its file.
-pub(super) fn is_inside(place: &Place, it: &Symbol) -> bool {
+/// Whether a place includes a symbol of its file. A range of lines includes every symbol that it overlaps. A place that
+/// is itself a symbol includes only the symbols that lie entirely inside it.
+pub(super) fn is_inside(place: &Place, symbol: &Symbol) -> bool {
     match (place.lines, &place.name) {
         (None, _) => true,
-        (Some(lines), None) => lines.overlaps(it.lines),
-        (Some(lines), Some(_)) => lines.contains(it.lines.first) && lines.contains(it.lines.last),
+        (Some(lines), None) => lines.overlaps(symbol.lines),
+        (Some(lines), Some(_)) => lines.contains(symbol.lines.first) && lines.contains(symbol.lines.last),
     }
 }
 
@@ -109,7 +118,8 @@ pub(super) fn dependants(
     hops_max: u32,
 ) -> Result<BTreeMap<FileId, Reached>, Error> {
     let mut reached = BTreeMap::new();
-    // The names of each file that are already followed. A longer way can reach other symbols of the same file.
+    // The names that are already followed, for each file. A file may be visited again, because a longer way can reach
+    // other symbols in it.
     let mut followed = BTreeMap::<FileId, BTreeSet<String>>::new();
     for target in targets {
         followed.extend(target.file.map(|it| (it, target.names.clone())));
@@ -123,19 +133,19 @@ pub(super) fn dependants(
                 users.entry(file).or_default().push((target, weight));
             }
         }
-        // Nothing uses a test or a document in a way that breaks.
-        let passes_on =
+        // The search does not continue from a test or a document, because a change to those breaks no other file.
+        let continues_from =
             |file: FileId| hops < hops_max && matches!(snapshot.files()[file].role, Role::Code | Role::Generated);
-        users.retain(|file, _| passes_on(*file) || !reached.contains_key(file));
+        users.retain(|file, _| continues_from(*file) || !reached.contains_key(file));
         for (file, used) in users {
             let extraction = snapshot.extraction(file)?;
             let Some((first, mut target)) = visit(file, &extraction, &used, hops) else {
                 continue;
             };
             reached.entry(file).or_insert(first);
-            let known = followed.entry(file).or_default();
-            target.names.retain(|name| known.insert(name.clone()));
-            if passes_on(file) && !target.names.is_empty() {
+            let followed_names = followed.entry(file).or_default();
+            target.names.retain(|name| followed_names.insert(name.clone()));
+            if continues_from(file) && !target.names.is_empty() {
                 next.push(target);
             }
         }
@@ -146,7 +156,9 @@ pub(super) fn dependants(
     Ok(reached)
 }
 
-/// How a file uses the targets, and which of its own symbols that changes.
+/// Checks whether `file` uses any target in `used`, which lists each target with the weight of its link. Returns the
+/// use to show in the answer, and the file's own affected symbols as a target for the next hop. Returns `None` if the
+/// file is not reached.
 fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u32) -> Option<(Reached, Target)> {
     let mut best = None::<Reached>;
     let mut names = BTreeSet::new();
@@ -160,7 +172,8 @@ fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u
         if best.as_ref().is_some_and(|it| it.weight >= *weight) {
             continue;
         }
-        // A long name is less often a coincidence, and a use in a function says more than its import.
+        // Show the use of the longest name, which is least likely a coincidence. Among those, prefer a use inside a
+        // symbol to an import line.
         let shown =
             uses.iter().rev().max_by_key(|(line, name)| (name.len(), innermost(&extraction.symbols, *line).is_some()));
         let place = shown.map_or(Place::whole(file), |(line, _)| match innermost(&extraction.symbols, *line) {
@@ -170,5 +183,6 @@ fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u
         let name = shown.map(|&(_, name)| name.to_owned());
         best = Some(Reached { place, hops, through: target.file, name, weight: *weight });
     }
-    Some((best?, Target::new(file, extraction, names, false)))
+    let is_whole = false;
+    Some((best?, Target::new(file, extraction, names, is_whole)))
 }

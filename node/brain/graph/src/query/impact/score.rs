@@ -1,4 +1,8 @@
-//! Ranks the files that may have to change with a target. Each signal gives a file 0 to [`ONE`].
+//! Scores the files that may have to change together with a *target*, a changed file. `impact` lists them by this
+//! score.
+//!
+//! A *signal* is one kind of evidence, from the history, the links or the paths. Each signal gives a file a fixed-point
+//! number from 0 to [`ONE`], and the score is a weighted sum of the signals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +13,13 @@ use crate::query::rank::{self, ONE};
 use crate::snapshot::{Field, FileId, Snapshot};
 use crate::words;
 
-/// Further targets of a large change count only by their history and their users.
+/// Links and paths are compared for at most this many targets. Further targets affect the scores mainly through their
+/// history and the files that they reach.
 const COMPARED_TARGETS_MAX: usize = 32;
-/// Files that are named by their folder.
+/// File stems that say nothing about the content. For such a file, the name of its folder is used instead.
 const FOLDER_STEMS: [&str; 6] = ["index", "mod", "__init__", "lib", "main", "tests"];
 
-/// What speaks for a file. With several targets, the strongest one counts.
+/// The evidence that a file has to change too. With several targets, each signal has its highest value for any of them.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Signals {
     /// The share of the target's commits that have changed the file too. This is the benchmark's baseline.
@@ -31,27 +36,30 @@ pub(super) struct Signals {
     activity: u64,
     /// The file has changed in the last few commits.
     heat: u64,
-    /// The file is reached. Falls with each hop.
+    /// The file uses a target, directly or through other files. The value falls with each step in between.
     reach: u64,
-    /// Only some symbols have changed, and the file uses one. This says more than the history of whole files.
+    /// Only some symbols of the targets have changed, and the file uses one of them. This outweighs the history, which
+    /// only knows whole files.
     pub(super) uses_symbol: bool,
     /// The file's share of all uses of the target.
     usage: u64,
     /// The file's share of all that the target uses.
     dependency: u64,
-    /// The file uses the same rare files as the target.
+    /// The file uses the same files as the target. Files that have few other users count more.
     kinship: u64,
-    /// It is the target's test, header or tested file, by its name.
+    /// The file's name suggests that it is the target's test or header, or the file that the target tests.
     pub(super) is_twin: bool,
     /// The share of the target's path that is in the file's path. Rare words count more.
     path: u64,
-    /// Code changes with a test more often than a test changes with another test.
+    /// How likely a file of this role changes with the targets. A test gets `ONE` if any target is not a test, and 0
+    /// otherwise, because a test rarely changes with another test. Other files get a fixed value.
     roles: u64,
-    /// One of the two is a test, and the other one is code that it uses.
+    /// The file and the target are linked, and exactly one of them is a test.
     test_link: u64,
 }
 
-/// The commits that have changed two files, weighted in three ways.
+/// The commits that have changed both a target and another file: their number, and three weighted sums. `weight` is for
+/// the signals `co_change` and `loyalty`, `close` is for `close_change`, and `late` is for `late_change`.
 #[derive(Default)]
 struct Commits {
     count: usize,
@@ -64,13 +72,14 @@ fn raise(signal: &mut u64, value: u64) {
     *signal = value.max(*signal);
 }
 
-/// The square root of a share, so that small shares count.
+/// The square root of `part / whole`, as a fixed-point number. The root gives small shares more weight.
 fn root(part: u64, whole: u64) -> u64 {
     (part * ONE * ONE / whole).isqrt()
 }
 
 impl Signals {
-    /// The weights are fitted on the benchmark's training repositories.
+    /// The weighted sum of the signals, reduced by a third for a file that is neither code nor a test. The weights are
+    /// fitted on the benchmark's training repositories.
     pub(super) fn score(&self, role: Role) -> u32 {
         let history = 20 * self.close_change + 12 * self.late_change + 24 * self.loyalty;
         let links = self.reach + 7 * self.usage + 11 * self.dependency + 11 * self.kinship + 8 * self.test_link;
@@ -81,7 +90,8 @@ impl Signals {
         u32::try_from(if is_source { sum } else { sum * 2 / 3 }).unwrap_or(u32::MAX)
     }
 
-    /// Why a file is listed that is not reached and has no commit in common with a target.
+    /// How the file resembles a target, or `None` if it does not. This is the reason shown for a file that is neither
+    /// reached nor has a commit in common with a target.
     pub(super) fn likeness(&self) -> Option<&'static str> {
         let reasons = [
             (self.is_twin, "is named like a target"),
@@ -95,7 +105,7 @@ impl Signals {
     }
 }
 
-/// The signals of each file.
+/// The signals of every file in the snapshot, by `FileId`.
 pub(super) fn gather(
     snapshot: &Snapshot,
     targets: &BTreeSet<FileId>,
@@ -112,23 +122,25 @@ pub(super) fn gather(
         add_links(snapshot, *target, &mut all)?;
         add_path(snapshot, *target, &mut all)?;
     }
-    let names = BTreeSet::from_iter(targets.iter().map(|it| subject(&snapshot.files()[*it].path)));
+    let names = BTreeSet::from_iter(targets.iter().map(|it| topic(&snapshot.files()[*it].path)));
     let has_code = targets.iter().any(|it| snapshot.files()[*it].role != Role::Test);
     for (file, signals) in snapshot.files().iter().zip(&mut all) {
         signals.roles = if file.role == Role::Test { ONE * u64::from(has_code) } else { ONE * 4 / 9 };
-        signals.is_twin = names.contains(&subject(&file.path));
+        signals.is_twin = names.contains(&topic(&file.path));
     }
     Ok(all)
 }
 
-/// `cart` for `cart.h`, `CartTest.java` and `cart/index.ts`.
-fn subject(path: &str) -> String {
+/// What a file is about, by its name: `cart` for `cart.h`, `CartTest.java` and `cart/index.ts`.
+fn topic(path: &str) -> String {
     let stem = kinds::tested_stem(path);
     words::fold(if FOLDER_STEMS.contains(&stem) { kinds::file_name(kinds::folder(path)) } else { stem })
 }
 
 fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signals]) -> Result<(), Error> {
+    // The weight of all commits of each file. It starts above zero, so that a single commit does not give a full share.
     let mut totals = vec![ONE / 2; all.len()];
+    // Keyed by target and file. The entry of a target with itself covers all commits of that target.
     let mut shared = BTreeMap::<(FileId, FileId), Commits>::new();
     for (age, change) in snapshot.changes()?.iter().enumerate() {
         let size = change.files.len() as u64;
@@ -140,26 +152,26 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
             all[*file].heat += ONE * 4 / (age as u64 + 2).pow(2);
         }
         for target in change.files.iter().filter(|it| targets.contains(it)) {
-            let later = shared.get(&(*target, *target)).map_or(0, |it| it.count as u64);
+            let later_target_commits = shared.get(&(*target, *target)).map_or(0, |it| it.count as u64);
             for file in &change.files {
                 let commits = shared.entry((*target, *file)).or_default();
                 commits.count += 1;
                 commits.weight += weight;
                 commits.close += recency * 2 / size.max(2);
-                commits.late += ONE * 40 / ((later + 2).pow(2) * (size + 8));
+                commits.late += ONE * 40 / ((later_target_commits + 2).pow(2) * (size + 8));
             }
         }
     }
     for (&(target, file), commits) in &shared {
         let signals = &mut all[file];
-        let own = &shared[&(target, target)];
+        let of_target = &shared[&(target, target)];
         let share = root(commits.weight, totals[target]).max(1);
         if share > signals.co_change {
             signals.co_change = share;
             signals.partner = Some((target, commits.count));
         }
-        raise(&mut signals.close_change, root(commits.close, own.close + ONE / 2));
-        raise(&mut signals.late_change, root(commits.late, own.late + ONE / 2));
+        raise(&mut signals.close_change, root(commits.close, of_target.close + ONE / 2));
+        raise(&mut signals.late_change, root(commits.late, of_target.late + ONE / 2));
         raise(&mut signals.loyalty, root(commits.weight, totals[file]));
     }
     for (signals, activity) in all.iter_mut().zip(rank::activity(snapshot)?) {
@@ -204,7 +216,8 @@ fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<
     let terms = [kinds::folder(path), kinds::tested_stem(path)].into_iter().flat_map(words::terms);
     for term in BTreeSet::from_iter(terms) {
         let files = snapshot.postings(Field::Path, &term)?;
-        // A word that no other path has says nothing about the others.
+        // A word that only the target's path has would get the highest rarity, but cannot tell the other files apart.
+        // So it gets a small fixed weight.
         let rarity = if files.len() > 1 { rank::log2(ONE * all.len() as u64 / files.len() as u64) } else { ONE };
         for (file, _) in &files {
             *shared.entry(*file).or_default() += rarity;

@@ -1,4 +1,9 @@
-//! Decides whether a used name means a certain symbol. An equal name alone never does.
+//! Decides whether a name that one file uses refers to a particular symbol. The walk of `impact` follows only such
+//! confirmed uses. An equal name alone is never enough.
+//!
+//! A file *sees* another file through an import, a shared package or a global namespace. A *qualifier* is the word
+//! before `.`, `::` or `->` in a use. A member's *owner* is its type. A *compound* name has several words, as
+//! `open_file` has.
 //!
 //! | symbol | the user must see its file, and |
 //! |---|---|
@@ -36,9 +41,9 @@ pub(super) struct Source {
     pub(super) language: Option<Language>,
     pub(super) extraction: Extraction,
     lines: Vec<String>,
-    /// The folded names of its module and of the packages around it.
+    /// The names of its module and of the packages around it, normalized by `fold`.
     modules: BTreeSet<String>,
-    /// For each symbol, the symbol around it.
+    /// For each symbol, the index of the symbol that encloses it.
     parents: Vec<Option<usize>>,
     /// For each symbol that is a member, the name of its type.
     owners: Vec<Option<String>>,
@@ -52,7 +57,7 @@ fn last_word(text: &str) -> &str {
     &text[text.trim_end_matches(is_word).len()..]
 }
 
-/// `B` for `impl<T> A<T> for b::B<T> where T: C {`.
+/// The type for which a line of Rust begins an `impl` block: `B` for `impl<T> A<T> for b::B<T> where T: C {`.
 fn implemented(line: &str) -> Option<String> {
     let head = line.trim_start().trim_start_matches("unsafe ").strip_prefix("impl")?;
     if !head.starts_with([' ', '<']) {
@@ -74,21 +79,26 @@ impl Source {
         let symbols = &extraction.symbols;
         let mut parents = Vec::<Option<usize>>::new();
         for (at, symbol) in symbols.iter().enumerate() {
-            // Functions and constants on one line are neighbours.
+            // If two symbols have the same lines, the earlier one encloses the later only if it is a type or a module.
             let is_group = |it: &Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Module);
             let is_around =
                 |it: &Symbol| it.lines.last >= symbol.lines.last && (it.lines != symbol.lines || is_group(it));
             let mut earlier = std::iter::successors(at.checked_sub(1), |it| parents[*it]);
             parents.push(earlier.find(|it| is_around(&symbols[*it])));
         }
-        let heads = text.lines().filter_map(|it| it.strip_prefix("namespace ").or(it.strip_prefix("package ")));
+        let package_declarations =
+            text.lines().filter_map(|it| it.strip_prefix("namespace ").or(it.strip_prefix("package ")));
         let modules = kinds::folder(path).split('/').chain([kinds::stem(path), package]);
         let mut source = Source {
             file,
             path: path.to_owned(),
             language: Language::of(path),
             lines: text.lines().map(str::to_owned).collect(),
-            modules: modules.chain(heads.flat_map(identifiers)).filter(|it| !it.is_empty()).map(fold).collect(),
+            modules: modules
+                .chain(package_declarations.flat_map(identifiers))
+                .filter(|it| !it.is_empty())
+                .map(fold)
+                .collect(),
             extraction,
             parents,
             owners: Vec::new(),
@@ -109,7 +119,10 @@ impl Source {
         self.parents[at].map(|it| &self.symbols()[it])
     }
 
-    /// Go, Rust and C++ define methods outside their type.
+    /// The name of the type of which the symbol `at` is a member, or `None` if it is no member.
+    ///
+    /// Usually this is the enclosing symbol. Go, Rust and C++ define methods outside their type, so there the name
+    /// comes from the receiver, the `impl` line or the qualifier.
     fn owner(&self, at: usize) -> Option<String> {
         let symbol = &self.symbols()[at];
         let is_ruby = self.language == Some(Language::Ruby);
@@ -124,11 +137,14 @@ impl Source {
                 identifiers(receiver).last().map(str::to_owned)
             }
             Language::Rust => {
+                // The `impl` is on the symbol's own line, or on the nearest line above it that is indented less.
                 let indent = |line: &str| line.len() - line.trim_start().len();
-                let own = self.line(symbol.lines.first);
-                let above = (1..symbol.lines.first).rev().take_while(|_| indent(own) > 0).map(|it| self.line(it));
-                let mut outer = above.filter(|it| indent(it) < indent(own) && !matches!(it.trim(), "" | "{" | "where"));
-                implemented(own).or_else(|| implemented(outer.next()?))
+                let first_line = self.line(symbol.lines.first);
+                let above =
+                    (1..symbol.lines.first).rev().take_while(|_| indent(first_line) > 0).map(|it| self.line(it));
+                let mut outer =
+                    above.filter(|it| indent(it) < indent(first_line) && !matches!(it.trim(), "" | "{" | "where"));
+                implemented(first_line).or_else(|| implemented(outer.next()?))
             }
             Language::C => {
                 let (before, _) = symbol.signature.split_once(&format!("::{}(", symbol.name))?;
@@ -139,13 +155,15 @@ impl Source {
         }
     }
 
-    /// The smallest symbol around a line.
+    /// The index of the smallest symbol that contains a line.
     pub(super) fn around(&self, line: u32) -> Option<usize> {
         let last = self.symbols().partition_point(|it| it.lines.first <= line).checked_sub(1);
         std::iter::successors(last, |it| self.parents[*it]).find(|it| self.symbols()[*it].lines.contains(line))
     }
 
-    /// The symbol whose name a caller writes: the type of a constructor, or the function around a local one.
+    /// The symbol whose name a caller writes to reach the symbol `at`. For a local symbol this is the outermost
+    /// function around it. For a constructor or another implicitly called method it is the type. Otherwise it is `at`
+    /// itself.
     pub(super) fn called_as(&self, at: usize) -> usize {
         let name = self.symbols()[at].name.as_str();
         let is_implicit = match self.language {
@@ -155,13 +173,15 @@ impl Source {
             _ => name == "constructor",
         };
         let outer = std::iter::successors(self.parents[at], |it| self.parents[*it]);
-        // A syntax error can make one function swallow the next ones.
+        // Trust the nesting only after a clean parse: a syntax error can make one function seem to contain the next
+        // ones.
         let is_exact = self.extraction.outcome == Outcome::Ingested;
         let function = outer.filter(|it| is_exact && self.symbols()[*it].kind == SymbolKind::Function).last();
         function.or(self.parents[at].filter(|_| is_implicit)).unwrap_or(at)
     }
 
-    /// Whether a symbol only groups others. Many files open such a module again.
+    /// Whether a symbol is a module that only groups other symbols. Many files can declare the same module, so its name
+    /// is not followed. A Ruby module with methods is a mixin, and not a namespace.
     pub(super) fn is_namespace(&self, at: usize) -> bool {
         let symbol = &self.symbols()[at];
         let is_method = |it: usize| self.parents[it] == Some(at) && self.symbols()[it].kind == SymbolKind::Function;
@@ -174,7 +194,8 @@ impl Source {
         all.binary_search_by(|it| it.name.as_str().cmp(name)).map_or(&[], |at| &all[at].lines)
     }
 
-    /// What precedes each `name` in a line: `None` for a bare name, and an empty text for an expression.
+    /// The qualifier of each occurrence of `name` in a line. It is `None` for a bare name, and an empty string if the
+    /// name follows an expression, as in `f().name`.
     fn qualifiers<'a>(&'a self, line: u32, name: &'a str) -> impl Iterator<Item = Option<&'a str>> {
         let text = self.line(line);
         let sides = text.match_indices(name).map(move |(at, _)| (&text[..at], &text[at + name.len()..]));
@@ -182,6 +203,7 @@ impl Source {
         whole_words.map(|(before, _)| {
             let left = [".", "::", "->"].iter().find_map(|it| before.strip_suffix(it))?;
             let is_global = before.ends_with("::") && !left.ends_with(|it| is_word(it) || it == '>');
+            // The name in `..name` and in a global `::name` is bare.
             (!left.ends_with('.') && !is_global).then(|| last_word(left.trim_end_matches(['?', '!', '&'])))
         })
     }
@@ -189,19 +211,20 @@ impl Source {
     /// Whether this file sees the top-level `name` of `other` without an import of that very file.
     fn sees(&self, other: &Source, name: &str) -> bool {
         let imports_package = |target: &str| {
-            let named = target.strip_suffix(name).and_then(|it| it.strip_suffix('/'));
-            let module = named.unwrap_or(target).trim_end_matches(".js").trim_end_matches("/index");
+            // `Some(module)` if the import has the form `module/name`.
+            let module_of_name = target.strip_suffix(name).and_then(|it| it.strip_suffix('/'));
+            let module = module_of_name.unwrap_or(target).trim_end_matches(".js").trim_end_matches("/index");
             let first = module.split('/').next().unwrap_or_default();
             let last = module.rsplit(['/', ':']).next();
             let is_around = |folder: String| folder.is_empty() || other.path.starts_with(&format!("{folder}/"));
             let is_local = matches!(first, "." | ".." | "crate" | "super" | "self");
             let is_its_module = |part: &str| other.modules.contains(&fold(part));
-            let imports_name = || named.is_some() && (is_local || is_its_module(first));
+            let imports_name = || module_of_name.is_some() && (is_local || is_its_module(first));
             let imports_folder = || is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around);
             last.is_some_and(is_its_module) || imports_name() || matches!(module, "crate" | "super") || imports_folder()
         };
         let is_test = |it: &Source| Role::of(&it.path, "") == Role::Test;
-        // These languages have one global namespace, but a program does not load its tests.
+        // Ruby and C have one global namespace, so every file sees every other, except that only tests see tests.
         let is_global =
             matches!(self.language, Some(Language::Ruby | Language::C)) && (is_test(self) || !is_test(other));
         let shares_package = self.has_packages() && kinds::folder(&self.path) == kinds::folder(&other.path);
@@ -213,7 +236,8 @@ impl Source {
         matches!(self.language, Some(Language::Go | Language::Java | Language::CSharp | Language::Php))
     }
 
-    /// The lines of this file that use the symbol `at` of `other`, which may be this file.
+    /// The lines of this file that use the symbol `at` of `other`, which may be this file. `is_linked` says that this
+    /// file has a certain link to `other`, through an import or a shared package.
     pub(super) fn uses(&self, other: &Source, at: usize, is_linked: bool) -> Vec<u32> {
         let symbol = &other.symbols()[at];
         let owner = other.owners[at].as_deref();
@@ -232,7 +256,8 @@ impl Source {
         } else {
             Sight::None
         };
-        // In C, a file declares what another one defines.
+        // A symbol of the same name in this file hides the symbol of `other`. C is an exception, because there a file
+        // declares what another file defines.
         let hides = |(local, local_owner): (&Symbol, &Option<String>)| {
             local.name == name && local_owner.is_some() == owner.is_some()
         };
@@ -241,17 +266,20 @@ impl Source {
         let knows_owner = owner.is_some_and(|it| self.knows(other, it, sight));
         let is_meant = |line: u32, qualifier: Option<&str>| match (owner, qualifier) {
             (_, None) if is_hidden => false,
+            // A top-level symbol, used by its bare name. Go allows that only within one package.
             (None, None) if self.language == Some(Language::Go) => {
                 kinds::folder(&self.path) == kinds::folder(&other.path)
             }
             (None, None) => sight > Sight::None,
             (None, Some(qualifier)) => self.is_module(other, at, qualifier, sight),
+            // A member, used behind a value or a type.
             (Some(owner), Some(qualifier)) if !OWN_TYPE.contains(&qualifier) => {
                 let is_other_type = self.language == Some(Language::Rust) && qualifier.starts_with(char::is_uppercase);
                 (fold(qualifier) == fold(owner) && sight > Sight::None)
                     || (knows_owner && (qualifier == owner || !is_other_type))
                     || (is_linked && is_compound(name))
             }
+            // A member, used by its bare name or behind a word such as `self`.
             (Some(_), _) => {
                 let is_inside = self.around(line).is_some_and(|it| self.owners[it].as_deref() == owner);
                 !is_hidden && (is_same || knows_owner || is_inside || (is_linked && is_compound(name)))
@@ -261,7 +289,8 @@ impl Source {
         lines.iter().copied().filter(|line| has_use(*line)).collect()
     }
 
-    /// Whether a qualifier can stand before the top-level symbol `at` of `other`.
+    /// Whether `qualifier.name` in this file can refer to the top-level symbol `at` of `other`. Usually the qualifier
+    /// must be the symbol's module, or an alias of that module.
     fn is_module(&self, other: &Source, at: usize, qualifier: &str, sight: Sight) -> bool {
         let symbol = &other.symbols()[at];
         let is_alias = || {
@@ -270,7 +299,7 @@ impl Source {
                 other.modules.contains(&fold(kinds::stem(last))) && identifiers(line).any(|it| it == qualifier)
             })
         };
-        // An extension function of Kotlin follows any value.
+        // An extension function of Kotlin is called on a value, so any qualifier is possible.
         let is_extension = symbol.signature.contains(&format!(".{}(", symbol.name));
         let needs_import = matches!(self.language, Some(Language::Go | Language::Python | Language::Script));
         (other.modules.contains(&fold(qualifier)) && (sight > Sight::None || !needs_import))
@@ -280,7 +309,10 @@ impl Source {
             || is_alias()
     }
 
-    /// Whether this file names the type `owner` of `other`, or a function or constant there that can give a value of it.
+    /// Whether this file may hold a value of the type `owner` from `other`. It may if it mentions the type, or uses a
+    /// top-level symbol of `other` that mentions the type, such as a function that returns it.
+    ///
+    /// If this file does not see `other`, it must mention the type behind its module or behind `crate`.
     fn knows(&self, other: &Source, owner: &str, sight: Sight) -> bool {
         let mut qualifiers = self.lines_with(owner).iter().flat_map(|it| self.qualifiers(*it, owner));
         if sight == Sight::None {
