@@ -1,6 +1,10 @@
-//! The current rules and parties, as a node reports them. Proposals are built from them.
+//! The current rules and parties, as a node reports them. The client builds proposals from them, and uses them to
+//! explain in advance what the journal would refuse.
 //!
-//! They are not proven. That is safe, because the journal judges every proposal itself.
+//! The client does not verify the node's report. That is safe, because the journal judges every proposal itself.
+//!
+//! A grant *reaches* an action if it covers the action's mode, class, tier, risk and resource. A *gate* here is any
+//! executor: a git gate, an effector or a script.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,15 +42,15 @@ pub struct InForce {
     pub grants: Vec<(AutonomyGrantV1, u64)>,
     /// Keys of persons, also revoked ones.
     pub human_keys: Vec<HumanKeyV1>,
-    /// Why something is frozen.
+    /// The stops in force, each with the scopes that it freezes.
     pub grounds: Vec<Ground>,
-    /// Which replicated rules apply.
+    /// The version of the journal's rules that applies.
     pub feature_level: u64,
     /// Number of root acts so far.
     pub root_acts: u64,
-    /// End of the current sentinel's chain of REDs.
+    /// The digest at the end of the current sentinel's hash chain of REDs.
     pub outbox_root: Option<Digest>,
-    /// How many actions of today count against the daily budget of a grant. Lacks the grants without any.
+    /// How many actions of today count against each grant's daily budget. A grant with no such action has no entry.
     pub committed_today: BTreeMap<GrantId, u64>,
     /// The canaries that still limit their grants.
     pub canaries: BTreeMap<GrantId, Canary>,
@@ -97,7 +101,7 @@ impl InForce {
         read().map_err(unreadable)
     }
 
-    /// The act that the root must sign before any mode above HUMAN_GATED, as a command.
+    /// If the kernel allows no mode above HUMAN_GATED, returns the command that drafts the root's act to allow it.
     pub(crate) fn missing_allowance(&self) -> Option<&'static str> {
         let is_missing = !self.kernel.allows(Allowance::AgentsAlone);
         is_missing.then_some("redlatch root draft --allow agents-alone --reason TEXT --out DRAFT")
@@ -137,7 +141,7 @@ impl InForce {
         })
     }
 
-    /// Whether answers that this key signs count now.
+    /// Whether a person's approval or decline counts at present if it is signed with this key.
     pub fn is_usable(&self, key: &HumanKeyV1) -> bool {
         let classes = &self.kernel.human_attestation_classes;
         key.revoked_at_optional.is_none()
@@ -150,11 +154,13 @@ impl InForce {
         self.is_usable(key) && self.constitution.lets_decide(key, class, &self.kernel, self.feature_level)
     }
 
-    /// What to do before the level rises, if a key would then lose the right to reset.
+    /// Returns advice if a passkey that can approve a reset today could not do so at this build's highest feature
+    /// level.
     pub(crate) fn served_passkeys_suggestion(&self) -> Option<String> {
         let class = ActionClass::ResetFrozen;
-        let mut able = self.human_keys.iter().filter(|it| self.may_decide(it, class));
-        let limited = able.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, FEATURE_LEVEL))?;
+        let mut keys_that_reset = self.human_keys.iter().filter(|it| self.may_decide(it, class));
+        let limited =
+            keys_that_reset.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, FEATURE_LEVEL))?;
         Some(format!(
             "at level {FEATURE_LEVEL}, a passkey of {} cannot change or reset the organism, because its site is not \
              localhost; enrol a local one, or have the root sign redlatch root draft --allow served-passkeys",
@@ -162,8 +168,10 @@ impl InForce {
         ))
     }
 
-    /// The subject's grant that a proposal of this action should name at state time `now`. `None` if no grant reaches
-    /// the action. Persons then decide, where the mode lets them.
+    /// Returns the subject's grant that a proposal of this action should name at state time `now`.
+    ///
+    /// Returns `None` if only persons may decide the action, or if no grant applies. Persons then decide, where the
+    /// mode lets them.
     pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrantV1> {
         if payload.needs_persons()
             || self.constitution.reserves(payload)
@@ -178,15 +186,17 @@ impl InForce {
         let mut reaching =
             grants.filter(|(grant, _)| grant.subject_id == *subject && self.reaches(grant, payload, &action));
         let usable = reaching.clone().find(|(grant, _)| self.allows_more(grant, now));
-        // A used or expired grant must not keep persons from deciding. If they do not decide the action, name the grant
-        // anyway: the journal's refusal then says what is wrong with it.
+        // If persons can decide the action, never name an exhausted or expired grant: the journal would refuse the
+        // intent. If persons cannot decide it, name such a grant anyway, because the journal's refusal then says what
+        // is wrong with the grant.
         let by_persons = payload.call().is_some()
             || action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
         let named = if by_persons { usable } else { usable.or_else(|| reaching.next()) };
         named.map(|(grant, _)| grant)
     }
 
-    /// Whether a grant has time and budget left at state time `now`.
+    /// Whether a grant allows another action at state time `now`: it has not expired, and neither its budget nor its
+    /// canary is used up.
     pub(crate) fn allows_more(&self, grant: &AutonomyGrantV1, now: u64) -> bool {
         let used = self.grants.iter().find(|(it, _)| it == grant).map_or(0, |(_, committed)| *committed);
         let today = self.committed_today.get(&grant.id()).copied();
@@ -195,7 +205,7 @@ impl InForce {
             && self.canary_pause(grant, now).is_none()
     }
 
-    /// Why the canary of a grant allows no action at state time `now`.
+    /// If the grant's canary allows no action at state time `now`, returns the reason.
     pub(crate) fn canary_pause(&self, grant: &AutonomyGrantV1, now: u64) -> Option<String> {
         let canary = self.canaries.get(&grant.id()).filter(|it| it.left(now) == 0)?;
         Some(match canary.ends_at {
@@ -209,7 +219,8 @@ impl InForce {
         self.constitution.evidence_optional.as_deref()
     }
 
-    /// Refuses a feature that the journal does not have yet.
+    /// Checks that the organism has reached the feature level `ADMISSION_LEVEL`. `feature` says in the error message
+    /// what needs that level.
     ///
     /// # Errors
     /// [`Failure`] below the feature level of admissions.
@@ -250,7 +261,7 @@ impl InForce {
         realms.into_iter().filter(is_repository).cloned().collect()
     }
 
-    /// Whether a person's scopes let them approve and decline in this realm.
+    /// Whether a person's scopes let them approve and decline in this realm. Below feature level 11, every person may.
     pub fn answers_in(&self, person: &str, realm: &str) -> bool {
         self.feature_level < TEAM_LEVEL
             || self.subjects.iter().any(|it| it.subject_id.as_str() == person && it.has_scope(realm))
@@ -304,7 +315,8 @@ impl InForce {
         }
     }
 
-    /// The subjects whose grants need a restoration after this reset. The answer is the same before and after the reset.
+    /// The subjects whose grants need a restoration after this reset: those that it lowers, and those that are lowered
+    /// already. So the answer is the same before and after the reset.
     pub fn subjects_to_restore(&self, reset: &ResetPayload) -> BTreeSet<&str> {
         let needs_restoration = |it: &&AutonomyGrantV1| {
             let is_lowered = it.restorable_tier_optional.is_some();
@@ -315,7 +327,7 @@ impl InForce {
         found.map(|it| it.subject_id.as_str()).collect()
     }
 
-    /// Names the restoration that must follow this reset, if there is one.
+    /// If grants need a restoration after this reset, returns a notice that says so, with the command.
     pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
         let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
         let text = format!("after the reset, a person must approve each landing of {subjects}");
@@ -323,8 +335,10 @@ impl InForce {
     }
 }
 
-/// The repository among `names` that a path or URL means: the one that persons have added with it, or else the one that
-/// has the name of its last part.
+/// Returns the name among `names` of the repository at `url`, which may also be a path.
+///
+/// If a repository in `added` has this URL, its name is looked up. Otherwise the last part of the URL is taken as the
+/// name.
 pub(crate) fn repository_at<'a>(url: &str, added: &[RepositoryV1], names: &'a [Name]) -> Option<&'a Name> {
     let plain = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").to_owned();
     let url = plain(url);

@@ -1,4 +1,4 @@
-//! Reads and verifies the organism, and changes nothing in it.
+//! The room `inspect` of the client library: the commands that read and verify the organism, and change nothing in it.
 
 pub mod audit;
 pub mod block;

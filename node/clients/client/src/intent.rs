@@ -1,6 +1,9 @@
 //! Freezes an action, withdraws an intent, lists the live ones, and shows what happened to one.
 //!
-//! An intent is a proposed action. The journal freezes it: from then on, its content can no longer change.
+//! An intent is a proposed action. The journal *freezes* it: it stores the intent, and from then on the content cannot
+//! change. (This has nothing to do with a scope that a stop has frozen.) An intent is *live* until it has ended.
+//!
+//! Besides the `redlatch intent` commands, other commands use `proposal` and `submit` to freeze their own actions.
 
 pub mod cause;
 pub(crate) mod frozen;
@@ -44,7 +47,7 @@ pub struct Freeze {
     pub repo: Name,
     /// The branch: main, or refs/heads/main.
     pub reference: String,
-    /// The branch's current head, named like `new`. Leave it empty if the branch must not exist.
+    /// The branch's current head, in one of the forms that `new` accepts. Leave it empty if the branch must not exist.
     pub old: String,
     /// The commit to land: a full id, or a name such as HEAD in the repository of the current folder.
     pub new: String,
@@ -56,11 +59,11 @@ pub struct Freeze {
     pub event_id: Option<EventId>,
 }
 
-/// The reason of a withdrawal that gives no other one.
+/// The default reason for a withdrawal.
 pub const NOT_WANTED: &str = "not wanted any more";
 
 impl Freeze {
-    /// What the request asks for.
+    /// Describes the request as a command and its values. The digest of this description identifies a repeated request.
     pub fn content(&self) -> Content {
         Content::of("intent freeze")
             .text("repo", &self.repo)
@@ -102,9 +105,9 @@ async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted
     let (signer, in_force) = client.signer().await?;
     let payload = ActionPayload::Land(land(arguments)?);
     let digest = arguments.content().digest()?;
-    let (request, first) = client.request(&signer, arguments.event_id, digest).await?;
-    let submitted = match first {
-        Some(first) => first,
+    let (request, earlier_outcome) = client.request(&signer, arguments.event_id, digest).await?;
+    let submitted = match earlier_outcome {
+        Some(outcome) => outcome,
         None => {
             let executor = arguments.executor.clone();
             let now = client.signed_status().await?.record().state_time;
@@ -139,8 +142,11 @@ pub(crate) async fn submit(
     submitted.await
 }
 
-/// When a new intent expires. An idle journal's time lags until the next test pulse, which must not shorten the lifetime.
-/// A wrong local clock adds no more than that period.
+/// Returns the state time at which a new intent expires. `clock_ms` is the local clock.
+///
+/// The state time of an idle journal lags behind until the next test pulse. That lag must not shorten the intent's
+/// lifetime, so it is added, as far as the longest allowed lifetime leaves room. The lag counts at most as the interval
+/// between two pulses, so a wrong local clock cannot add more.
 fn expiry(state_time: u64, clock_ms: u64, lifetime_ms: u64) -> u64 {
     let lag_ms = clock_ms.saturating_sub(state_time).min(PROOF_TEST_EVERY_MS);
     let room_ms = INTENT_TTL_MS_MAX.saturating_sub(lifetime_ms);
@@ -156,10 +162,10 @@ async fn withdraw(
     let (signer, _) = client.signer().await?;
     let content = Content::of("intent withdraw").text("intent", intent);
     let digest = content.unless("reason", reason, NOT_WANTED).digest()?;
-    let (request, first) = client.request(&signer, event_id, digest).await?;
+    let (request, earlier_outcome) = client.request(&signer, event_id, digest).await?;
     let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy(reason) };
-    let submitted = match first {
-        Some(first) => first,
+    let submitted = match earlier_outcome {
+        Some(outcome) => outcome,
         None => {
             let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
             let submitted = client.submit_stamped(&signer, &request, COMMAND_TTL_MS, withdraw);
@@ -204,7 +210,8 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
                 .hint("run this command in the repository, or give the full id that git rev-parse prints")
         })
     };
-    // A full name is frozen as it is. The gate decides whether it moves such a ref.
+    // Refuse a flawed name only if it is a short name. A name that begins with `refs/` is frozen as it is, and the git
+    // gate decides whether it moves such a ref.
     let flaw = ref_name_flaw(&arguments.reference);
     if let Some(flaw) = flaw.filter(|_| !arguments.reference.starts_with("refs/")) {
         return Err(Failure::usage(format!("--ref: {flaw}")));
@@ -237,12 +244,16 @@ pub fn proposal(
         (true, None) => Some(in_force.only_gate(&realm)?),
         (_, named) => named,
     };
+    // A forge moves no ref back, so a relay undoes a landing with a revert commit.
+    // For a tag or any other action, the plan only freezes the resource, and persons decide what to do.
     let rollback = match payload.land().filter(|it| !it.resource.is_tag()) {
         Some(_) if in_force.relayed.contains(realm.as_str()) => RollbackPlan::Revert,
         Some(_) => RollbackPlan::MoveRefBack,
         None => RollbackPlan::FreezeRef,
     };
     let (expected_boundary_version, expected_contract_version) = in_force.constitution.versions_for(&payload);
+    // `submit` sets the real expiry time.
+    let expires_at = 0;
     Ok(ProposalV1 {
         applicable_grant_id: grant.map(AutonomyGrantV1::id),
         executor_subject_id_optional: executor,
@@ -250,7 +261,7 @@ pub fn proposal(
         expected_boundary_version,
         expected_contract_version,
         ingress: signer.ingress,
-        ..ProposalV1::new(realm, payload, rollback, 0, EFFECT_DEADLINE_MS)
+        ..ProposalV1::new(realm, payload, rollback, expires_at, EFFECT_DEADLINE_MS)
     })
 }
 

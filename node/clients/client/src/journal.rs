@@ -1,4 +1,4 @@
-//! Reads the leaves of the journal as events, without proofs.
+//! Reads the leaves of the journal as events, for `redlatch journal tail`. The leaves are not verified.
 
 use std::time::Duration;
 
@@ -28,7 +28,8 @@ pub struct Leaves {
 }
 
 impl Client {
-    /// Reads the leaves from a position on, or else the latest ones. With `follow`, also waits for new leaves.
+    /// Starts reading at position `from`, or at the latest few leaves if `from` is `None`. If `follow` is true, the
+    /// reader waits for new leaves at the end of the journal.
     pub async fn leaves(&self, from: Option<u64>, follow: bool) -> Result<Leaves, Failure> {
         let client = self.for_call().await?;
         let from = match from {
@@ -44,13 +45,15 @@ impl Client {
 }
 
 impl Leaves {
-    /// The next leaf. `None` at the end of the journal, unless new leaves are followed.
+    /// Returns the next leaf. At the end of the journal, waits for a new leaf if `follow` was set, and otherwise
+    /// returns `None`.
     ///
     /// # Errors
-    /// [`Failure`] if this build cannot read the leaf. Unless new leaves are followed, also if no node answers.
+    /// [`Failure`] if this build cannot read the leaf. Without `follow`, also if no node answers.
     pub async fn next(&mut self) -> Result<Option<Leaf>, Failure> {
         // Each leaf gets the full deadline, however many leaves there are.
         let timeout = if self.follow { SILENCE_TIMEOUT } else { self.client.deadline() };
+        // Whether the nodes are silent, and the user was told so. Each silence is reported only once.
         let mut is_silent = false;
         loop {
             match self.tail.poll(Monotonic::now().plus(timeout)).await? {

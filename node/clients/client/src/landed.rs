@@ -1,4 +1,7 @@
-//! Whether a commit has landed: a protected branch has reached it, and no stop has undone it.
+//! Finds out whether a commit has *landed*: a protected branch contains it, and no stop has undone its landing. A
+//! release, for example, may use only a landed commit.
+//!
+//! The submodule `contents` lists what a landing adds to its branch.
 
 mod contents;
 
@@ -13,7 +16,7 @@ impl Client {
     /// The journal's head of a protected branch, as one node shows it. `None` before its first landing.
     ///
     /// # Errors
-    /// [`Failure`] with the code of a usage error if anyone can push to the branch, or if no node answers.
+    /// [`Failure`] if no node answers. Also fails, as a usage error, if the branch is not protected.
     pub(crate) async fn protected_head(&self, branch: &GitRef) -> Result<Option<Bytes>, Failure> {
         if !self.in_force().await?.constitution.protects(branch) {
             let text = format!(
@@ -28,7 +31,7 @@ impl Client {
     }
 }
 
-/// The failure for a commit that a release cannot have.
+/// The failure for a release whose commit has not landed.
 pub(crate) fn not_landed(commit: &str, branch: &GitRef) -> Failure {
     let text = format!(
         "commit {commit} has not landed on {} of {}, or a stop has undone its landing",
@@ -38,30 +41,38 @@ pub(crate) fn not_landed(commit: &str, branch: &GitRef) -> Failure {
 }
 
 impl Git {
-    /// Whether `head` contains the commit, and no relay has undone the landing that brought it. A forge moves no ref back,
-    /// so an undone commit stays an ancestor there. A commit that this clone lacks has not landed.
+    /// Whether `head` contains the commit, and no relay has undone the landing that brought it. Returns false for a
+    /// commit that this clone lacks.
+    ///
+    /// A forge moves no ref back, so a relay undoes a landing with a revert commit, and the undone commit stays an
+    /// ancestor of `head`. So this searches the messages of all later commits for such reverts.
     pub(crate) fn has_landed(&self, commit: &Bytes, head: &Bytes) -> Result<bool, GitError> {
         if !self.contains(head, commit)? {
             return Ok(false);
         }
         let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&head.0));
         let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
-        for (old, new) in String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrderV1::reverted_by) {
-            // A commit between the landing and its revert has the undone files too.
-            let is_related = self.contains(&new, commit)? || self.contains(commit, &new)?;
-            if is_related && !self.contains(&old, commit)? {
+        for (before_landing, undone_tip) in
+            String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrderV1::reverted_by)
+        {
+            // The revert affects `commit` if the undone landing has brought it. It also does if `commit` lies between
+            // the landing and its revert, because such a commit has the undone files too.
+            let is_ancestor_or_descendant =
+                self.contains(&undone_tip, commit)? || self.contains(commit, &undone_tip)?;
+            if is_ancestor_or_descendant && !self.contains(&before_landing, commit)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
+    /// Whether `commit` is `head` or an ancestor of `head`. False if this clone lacks either of them.
     fn contains(&self, head: &Bytes, commit: &Bytes) -> Result<bool, GitError> {
-        let known = |id: &Bytes| {
+        let in_clone = |id: &Bytes| {
             let (id, format) = ObjectId::of_bytes(&id.0)?;
             self.commit(&id, format).is_ok().then_some(id)
         };
-        match (known(commit), known(head)) {
+        match (in_clone(commit), in_clone(head)) {
             (Some(commit), Some(head)) => self.is_ancestor(&commit, &head),
             _ => Ok(false),
         }

@@ -39,8 +39,8 @@
 //! The modules beside the rooms are shared, and import from no room. A module in a room may use a module in another room,
 //! but modules never import each other in a circle.
 //!
-//! The client has no authority of its own. It signs commands with the key of the configured subject. What it returns is
-//! verified here, or marked as unproven.
+//! The client has no authority of its own. It signs commands with the key of the configured subject. It either verifies
+//! what it returns, or marks it as unproven.
 //!
 //! This crate must not read a command line or print, and must not depend on RocksDB, openraft or `redlatch-service`.
 

@@ -12,7 +12,8 @@ pub(crate) fn check(field: &str, amount: u64, unit: &str, limit: u64) -> Result<
     Err(Failure::usage(format!("{field} has {amount} {unit}, but the limit is {limit}")))
 }
 
-/// A text for a record.
+/// Converts `value` into a text of at most `MAX` bytes, as records store it. `field` names the value in an error
+/// message.
 ///
 /// # Errors
 /// [`Failure`] if the text is too long, or has a control character.

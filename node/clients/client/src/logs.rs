@@ -1,4 +1,10 @@
-//! Makes a program's output readable. The result is still that program's text: escape it, and name its author.
+//! Makes a program's output readable for people: the log of a check, of a guarded call, or of a worker's coding agent.
+//!
+//! This module removes colour codes, and turns the JSON events of coding agents into short sentences, called *steps*.
+//! A *gap* is a part of a log that is not shown.
+//!
+//! The result is still text that the program has written, so it is not trusted. A caller that shows it must escape it,
+//! and say who wrote it.
 
 use redlatch_model::view::shorten;
 use serde_json::Value;
@@ -7,7 +13,7 @@ use serde_json::Value;
 const STEP_CHARS_MAX: usize = 400;
 /// Ends the line that stands for a missing part of a log.
 const GAP_END: &str = " bytes are not shown]";
-/// The arguments that say what a tool works on. The first one that a call has is shown.
+/// The names of the arguments that say what a tool works on. A step shows the first of these that the tool call has.
 const OBJECTS: [&str; 8] = ["command", "file_path", "pattern", "dir_path", "path", "url", "query", "description"];
 
 /// Removes colour codes. Other control sequences stay, so that [`crate::escape`] shows them.
@@ -16,7 +22,8 @@ pub fn without_colours(log: &str) -> String {
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let is_parameter = |it| matches!(it, '0'..='9' | ';' | ':');
-        // gcc and grep add `ESC [ K` to each colour, and tput adds `ESC ( B`.
+        // A colour code is `ESC [ PARAMETERS m`. Also remove `ESC [ K`, which gcc and grep add to each colour, and `ESC
+        // ( B`, which tput adds.
         let rest = part.strip_prefix('[').and_then(|it| it.trim_start_matches(is_parameter).strip_prefix(['m', 'K']));
         match rest.or(part.strip_prefix("(B")) {
             Some(after_colour) => plain.push_str(after_colour),
@@ -26,7 +33,7 @@ pub fn without_colours(log: &str) -> String {
     plain
 }
 
-/// The line that stands for this many missing bytes.
+/// Returns the line that marks a gap of this many bytes. For 0 bytes, returns an empty string.
 pub(crate) fn gap(bytes: u64) -> String {
     if bytes == 0 { String::new() } else { format!("[{bytes}{GAP_END}\n") }
 }
@@ -42,16 +49,17 @@ pub fn steps(log: &str) -> Vec<String> {
     let mut steps = Vec::<String>::new();
     let mut lines = log.lines().map(|it| (it, serde_json::from_str::<Value>(it).unwrap_or_default())).peekable();
     while let Some((line, mut event)) = lines.next() {
-        // Gemini sends one message in many parts.
+        // Gemini sends one message in many parts, each marked as `delta`. Join them into one event.
         while let Some((_, part)) = lines.next_if(|(_, it)| event["delta"] == true && it["delta"] == true) {
             event["content"] = (text(&event["content"]) + &text(&part["content"])).into();
         }
-        let is_rest = event.is_null() && line.ends_with('}') && steps.last().is_some_and(|it| it.ends_with(GAP_END));
+        let is_rest_after_gap =
+            event.is_null() && line.ends_with('}') && steps.last().is_some_and(|it| it.ends_with(GAP_END));
         match sentences(&event) {
             Some(all) => steps.extend(all.iter().map(|it| one_line(it))),
-            // A gap has cut off the beginning of this event.
-            None if is_rest => {}
-            // The end of this event has not arrived.
+            // A gap has cut off the beginning of this event, so drop its rest.
+            None if is_rest_after_gap => {}
+            // The end of the last event has not arrived yet, so leave that event out.
             None if lines.peek().is_none() && is_unfinished(line.as_bytes()) => {}
             None => steps.push(line.to_owned()),
         }
@@ -63,14 +71,16 @@ fn one_line(sentence: &str) -> String {
     shorten(Vec::from_iter(without_colours(sentence).split_whitespace()).join(" "), STEP_CHARS_MAX)
 }
 
-/// `None` for an unknown event. Empty for one that says nothing new, such as the output of a tool that has worked.
+/// Describes one JSON event in sentences. Returns `None` for an unknown event. Returns an empty list for an event that
+/// is not worth showing, such as the output of a tool that has succeeded.
 fn sentences(event: &Value) -> Option<Vec<String>> {
     let get = |name: &str| text(&event[name]);
     let sentence = match (event["type"].as_str()?, get("subtype").as_str()) {
         ("assistant" | "user", _) => {
             let blocks = event["message"]["content"].as_array()?.iter();
-            let own = blocks.filter(|it| event["type"] == "assistant" || it["type"] == "tool_result");
-            return Some(own.filter_map(of_claude).collect());
+            // Of a user's message, keep only the results of tools.
+            let relevant = blocks.filter(|it| event["type"] == "assistant" || it["type"] == "tool_result");
+            return Some(relevant.filter_map(of_claude).collect());
         }
         ("item.started" | "item.completed", _) => {
             return Some(Vec::from_iter(of_codex(&event["item"], event["type"] == "item.completed")));
@@ -89,7 +99,8 @@ fn sentences(event: &Value) -> Option<Vec<String>> {
         ("result", "success") | ("turn.completed", _) => "has finished".to_owned(),
         ("result", _) if event["status"] == "success" => "has finished".to_owned(),
         ("message" | "tool_result" | "turn.started" | "item.updated", _) => return Some(Vec::new()),
-        // Each version of Claude Code has more events about its own state.
+        // Each version of Claude Code adds more events about its own state. Recognise them by their two ids, and hide
+        // them.
         _ => return (event["session_id"].is_string() && event["uuid"].is_string()).then(Vec::new),
     };
     Some(vec![sentence])
@@ -133,7 +144,8 @@ fn tool_call(tool: &str, arguments: &Value) -> String {
     format!("{verb} {}", OBJECTS.iter().find_map(|it| arguments[it].as_str()).unwrap_or_default())
 }
 
-/// A string, the main string of an object, or those of a list.
+/// Extracts the text of a JSON value: a string itself, or the member `text`, `message` or `path` of an object. For a
+/// list, joins the texts of its items.
 fn text(value: &Value) -> String {
     if let Some(list) = value.as_array() {
         return Vec::from_iter(list.iter().map(text)).join(", ");

@@ -1,7 +1,8 @@
-//! Finds the id that starts with the digits that a user has typed.
+//! Finds the id that starts with the digits that a user has typed, so that commands accept short ids.
 //!
-//! One node supplies the candidates, and nothing proves them. So a caller must not use a lookup where the id itself is
-//! the user's consent. A whole id asks no node.
+//! The matching ids come from one node, and are not verified. So a caller must not use a lookup if typing the id is the
+//! user's only consent to an action. If the user has typed a whole id, no search is needed, and the id is used as it
+//! is.
 
 use std::ops::Range;
 
@@ -41,9 +42,14 @@ impl Client {
         typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
     }
 
-    /// Like [`Client::find_intent`]. For the id of a landing request, the failure names the request's intent.
+    /// Like [`Client::find_intent`], for a person who wants to approve or decline.
+    ///
+    /// If the digits name a landing request instead of an intent, fails with a hint. The hint names the request's
+    /// intent if that waits for persons.
     pub async fn find_intent_to_answer(&self, typed: &ShortId) -> Result<IntentDigest, Failure> {
         let found = self.find_intent(typed).await;
+        // Check for a request's id in two cases: a whole id, which `find_intent` accepts unchecked, and digits that
+        // identify no intent.
         let request = match (typed.whole::<Digest>(), &found) {
             (Some(id), _) => {
                 let at = At::IndexKey(IndexKey::Requested(id).to_bytes());
@@ -110,7 +116,7 @@ impl Client {
         typed.select("log of this commit", candidates).map_err(|it| failure(it, hint))
     }
 
-    /// Reads every leaf that the journal has now, and collects what `pick` returns. A search that misses a leaf fails,
+    /// Reads every leaf that the journal has now, and collects what `pick` returns. Fails if any leaf cannot be read,
     /// because that leaf could have a second match.
     async fn search_journal<T>(&self, pick: impl Fn(&Event) -> Option<T>) -> Result<Vec<T>, Failure> {
         let client = self.for_call().await?;
@@ -118,7 +124,9 @@ impl Client {
         client.search_leaves(0..size, pick).await
     }
 
-    /// What `pick` returns last before position `end`. `None` if the recent leaves have nothing, or cannot be read.
+    /// Searches backwards from position `end`, and returns the value from the latest leaf for which `pick` returns one.
+    ///
+    /// Reads at most `PAGES_MAX` pages. Returns `None` if these have no match, or cannot be read.
     pub(crate) async fn search_back<T>(&self, mut end: u64, pick: impl Fn(&Event) -> Option<T>) -> Option<T> {
         for _ in 0..end.div_ceil(PAGE_LEAVES).min(PAGES_MAX) {
             let start = end.saturating_sub(PAGE_LEAVES);

@@ -1,4 +1,8 @@
-//! Asks each node for its status, and puts the answers side by side. [`Client::status`] adds the other parties.
+//! Asks each node for its status, and combines the answers into one `Status`. [`Client::status`] adds the other
+//! parties.
+//!
+//! This module also sends a service's *report* about itself (its build, certificate and faults) to the nodes. The
+//! leader passes these reports on with its status.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -33,7 +37,8 @@ impl Node {
 }
 
 impl Client {
-    /// Tells the nodes how this service is, and which certificate it has. The report is lost if no node takes it.
+    /// Sends this service's report to the nodes. Adds the service's certificate, and a fault if the boot policy refuses
+    /// its build. If no node accepts the report, it is lost without an error.
     pub async fn send_report(&self, mut report: v1::PartyReport) {
         let certificate = Some(self.credentials().validity().into());
         if let Ok(client) = self.for_call().await {
@@ -73,8 +78,11 @@ impl Status {
     }
 }
 
-/// What the nodes alone report, without digests of their state. Cheap enough to ask every second. Its state is not the
-/// verdict of [`Client::status`]: it says only whether the nodes have a stop, and a majority with a leader.
+/// Returns the status as the nodes alone report it, without digests of their state. This is cheap enough to call every
+/// second.
+///
+/// The `state` of the result is not the full verdict of [`Client::status`]. It reflects only whether the nodes know of
+/// a stop, and whether a majority with a leader answers.
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
@@ -90,14 +98,19 @@ pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
     Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
 }
 
+/// The parties' reports in the leader's answer. If several nodes claim to lead, uses the one with the latest history
+/// and term.
 pub(crate) fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
     let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
     let latest = leaders.max_by_key(|it| (it.history, it.term));
     latest.map(|it| it.parties.clone()).unwrap_or_default()
 }
 
-/// The answer of each member, in their order, and whether it is in quarantine. A node reads its whole state for
-/// `state_digest`.
+/// Asks all nodes at once. Returns two lists in the order of the members: each node's answer, and whether the node is
+/// in quarantine.
+///
+/// `state_digest` also asks for a digest of each node's state. That is costly, because the node must read its whole
+/// state.
 pub(crate) async fn ask_nodes(
     client: &Client,
     state_digest: bool,
@@ -109,7 +122,7 @@ pub(crate) async fn ask_nodes(
     join_all(questions).await.into_iter().unzip()
 }
 
-/// The report about the nodes.
+/// Builds the nodes' part of a status from the two lists that `ask_nodes` returns.
 pub(crate) fn report(
     client: &Client,
     answers: &[Result<ClusterResponse, CallError>],
@@ -144,11 +157,12 @@ pub(crate) fn report(
 /// Whether a node is in the current history of the journal. Otherwise it has missed a recovery. Such a node may have
 /// applied more entries than the others, and shows stops that have ended.
 fn is_current(status: &ClusterResponse, history: u64) -> bool {
-    // Before the genesis a node has no epoch.
+    // A node has the epoch 0 until it has applied the genesis. Such a node has missed no recovery.
     status.organism_epoch == 0 || status.history >= history
 }
 
-/// The address of a node after an act of the root has replaced parties. The configuration may still have the old one.
+/// If an act of the root has replaced parties, returns the address that the roster has for this node. The configuration
+/// may still have the node's old address.
 fn moved_address<'a>(client: &'a Client, name: &str) -> Option<&'a str> {
     let roster = client.rosters().roster();
     let node = roster.nodes.iter().find(|it| it.name.as_str() == name).filter(|_| roster.replacement().is_some())?;
@@ -199,6 +213,7 @@ fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallE
     }
 }
 
+/// `a - b` as a signed number.
 fn difference(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
@@ -216,7 +231,7 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
     let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
     Status {
         history: history.into(),
-        // The act has the first number of the history.
+        // The root's act that has begun a history gets that history's first number.
         begun_by: (history > 0).then(|| client.rosters().first_number().into()),
         stop_path_age_ms: stop_path_age_ms.map(Into::into),
         stop_path_proven,
@@ -242,12 +257,14 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
     }
 }
 
-/// Age of the last successful test of the stop path, and whether it is recent enough for positive decisions. The stop
-/// path is the way of a RED from the sentinel to the journal.
+/// Returns the age of the last successful test of the stop path, and whether that test is recent enough for the journal
+/// to permit actions. The stop path is the way of a RED from the sentinel to the journal.
 fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
     match status.stop_path_proven_at_ms {
-        // Without a mode, no node that answers has applied the genesis.
+        // The organism does not test its stop path, so the path counts as proven. The exception is an empty mode, which
+        // means that no answering node has applied the genesis.
         None => (None, !status.active_mode.is_empty()),
+        // No test has succeeded yet.
         Some(0) => (None, false),
         Some(proven_at) => {
             let now = status.clock_ms.max(status.state_time_ms);
@@ -261,7 +278,7 @@ fn drift(it: v1::Drift) -> Drift {
     Drift { repository: it.repository, kind: it.kind, text: it.text }
 }
 
-/// Lists a party once, also if two nodes believe that they lead.
+/// Merges the unlisted builds that the nodes report. Drops duplicates, which occur if two nodes believe that they lead.
 fn unlisted_builds<'a>(answers: impl Iterator<Item = &'a ClusterResponse>) -> Vec<UnlistedBuild> {
     let reported = answers.flat_map(|it| it.unlisted_builds.clone());
     Vec::from_iter(BTreeSet::from_iter(reported.map(UnlistedBuild::from)))

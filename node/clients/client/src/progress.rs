@@ -1,4 +1,7 @@
-//! What a call reports while it works. The caller decides whether and how to show it.
+//! The progress messages that a *call* (a method of `Client`) reports while it works.
+//!
+//! The library prints nothing. It passes each message to the caller's `Reporter`, and the caller decides whether and
+//! how to show it.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -11,7 +14,7 @@ use redlatch_types::{Digest, EventId, IntentDigest, MarkerNumber, Name, Transact
 
 use crate::escape;
 
-/// One step of a call. Its text is the line that the tool prints.
+/// One step of a call. Its text is the line that the `redlatch` command prints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Progress {
@@ -29,19 +32,21 @@ pub enum Progress {
     WaitingForReader(PathBuf),
     /// Something that the caller should know. The call goes on.
     Notice(String),
-    /// How the call gets on. It needs no action, so a short display can leave it out.
+    /// A detail of the call's progress. It needs no action, so a short display can leave it out.
     Detail(String),
     /// A landing begins: the id of the commit, and the branch.
     Landing(String, GitRef),
-    /// The gate has the commit, under this ref.
+    /// The commit was pushed to the gated repository, under this ref.
     CandidatePushed(String),
     /// This many files of Git LFS are uploaded.
     LfsUploaded(usize),
-    /// The named check, and how far it is.
+    /// The name of a check, and its state in words.
     Check(Name, String),
-    /// The branch has moved to the first commit. The call lands the second one, which is rebased on it.
+    /// The branch has moved, so the call has rebased its commit. The values are the branch's new head and the rebased
+    /// commit.
     Rebased(String, String),
-    /// On the first commit, the gate has built the second one from the requested change.
+    /// The git gate has built a commit from the requested change. The values are the commit that it has built on, and
+    /// the new commit.
     Built(String, String),
     /// The landing request has this id.
     Queued(Digest),
@@ -68,11 +73,11 @@ pub enum Progress {
         /// How many must approve.
         required: u32,
     },
-    /// A name, such as HEAD, means the commit with this id.
+    /// A name, such as HEAD, was resolved to a commit. The values are the name and the commit's id.
     CommitNamed(String, String),
-    /// A runner has read from a source, with a result.
+    /// A runner has read from a source. The values are the source and the result.
     Read(String, String),
-    /// How far a call is that works through the leaves of a journal.
+    /// The progress of a call that works through the leaves of a journal.
     Leaves {
         /// What the call does with a leaf, for example `checked`.
         verb: &'static str,
@@ -91,7 +96,7 @@ pub enum Progress {
 pub enum Step {
     /// The intent is frozen.
     Frozen(IntentDigest),
-    /// A person has declined it: who, and why. Other persons can still approve it.
+    /// A person has declined the intent. The text says who, and why. Other persons can still approve it.
     Declined(String),
     /// It is decided. The text names the authority.
     Authorized(String),

@@ -1,4 +1,5 @@
-//! Orders of safety officers and persons to the sentinel, and an overview of all stops.
+//! The `redlatch red` commands: send an officer's stop order or readings of signals to the sentinel, and show all
+//! stops.
 //!
 //! ```text
 //!   red raise ─▶ signed order ─▶ sentinel: durable in its outbox ─▶ answered ─▶ nodes: is the scope known?
@@ -44,9 +45,9 @@ use crate::failure::Failure;
 
 /// Pause before an order is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long a rollback waits to learn which landing a review has led to.
+/// If a rollback order names a review: how long to wait for the nodes to say which landing has used that review.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the nodes may take to show a later sentinel, after the known one has accepted a call.
+/// After the known sentinel has accepted a call: how long to wait for the nodes to say whether it has been replaced.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Sentinel = client_type!(SentinelClient);
@@ -60,7 +61,7 @@ pub struct Raise {
     pub scope: RedScope,
     /// Reason for the stop, for people.
     pub reason: String,
-    /// Additional measures. A stop always freezes its scope.
+    /// What the stop does besides freezing its scope, for example a rollback.
     pub verbs: Vec<NegativeVerb>,
     /// Order id of an earlier attempt: repeat that order.
     pub order_id: Option<Digest>,
@@ -70,7 +71,8 @@ impl Client {
     /// Orders the sentinel to raise RED. Needs no node, so it works while the whole cluster is down.
     ///
     /// # Errors
-    /// [`Failure`] if the sentinel refuses the order or does not answer. Its event id is then the id of the order.
+    /// [`Failure`] if the sentinel refuses the order or does not answer. If the sentinel does not answer, the failure's
+    /// event id is the id of the order.
     ///
     /// # Examples
     /// ```no_run
@@ -93,7 +95,8 @@ impl Client {
         raise(&self.with_whole_deadline(), request).await
     }
 
-    /// A warning if the journal does not know the name in the scope of a RED. `None` also if no node answers at once.
+    /// Returns a warning if the journal does not know the name in the scope of a RED. Returns `None` if the name is
+    /// known, or if no node answers at once.
     pub async fn scope_warning(&self, scope: &RedScope) -> Option<String> {
         scope::note(&self.clone(), scope).await
     }
@@ -105,17 +108,18 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
             .hint("describe the reason for the people who will read it"));
     }
     let order_id = arguments.order_id.unwrap_or_else(random);
-    let undone = intent_to_undo(client, arguments).await?;
+    let to_undo = intent_to_undo(client, arguments).await?;
     let order = RaiseOrderV1 {
         order_id,
-        scope: undone.as_ref().map_or_else(|| arguments.scope.clone(), |it| RedScope::Intent(it.digest())),
+        scope: to_undo.as_ref().map_or_else(|| arguments.scope.clone(), |it| RedScope::Intent(it.digest())),
         verbs: arguments.verbs.clone(),
-        rollback_candidate_plan_digest_optional: undone.map(|it| it.rollback.digest(&it.payload)),
+        rollback_candidate_plan_digest_optional: to_undo.map(|it| it.rollback.digest(&it.payload)),
         reason: Text::lossy(&arguments.reason),
     };
     let repeat = format!("run it again with --order-id {order_id}: this cannot raise a second RED");
     let raised = submit_order(client, &order).await.map_err(|failure| {
-        // A refused order would be refused again, and a missing key or address stays missing.
+        // Advise a repeat only if the sentinel gave no clear answer. A refused order would be refused again, and a
+        // missing key or address would still be missing.
         match failure.code {
             ExitCode::Unavailable | ExitCode::Indeterminate => Failure {
                 event_id: Some(EventId(order_id)),
@@ -139,15 +143,18 @@ async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
 /// [`Failure`] if the sentinel refuses the order or does not answer before the deadline. Then the same order can be sent
 /// again, because it cannot raise a second RED.
 pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, Failure> {
-    // The sentinel follows the journal, so it decides whether the key belongs to an operator or a person.
+    // The client does not check that its key belongs to an operator or a person. The sentinel checks that, because it
+    // follows the journal.
     let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
     let client = &client.with_whole_deadline();
     let raised = call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await?;
     Ok(raised.outbox_epoch)
 }
 
-/// Calls the known sentinel at once, and follows the roster meanwhile. If the root has replaced that sentinel, only the
-/// answer of its successor counts: a replaced sentinel still stores an order, but cannot deliver it.
+/// Runs `call` against the sentinel that this client knows, and at the same time asks the nodes for a newer roster.
+///
+/// If that roster shows that the root has replaced the sentinel, runs `call` again against the successor, and returns
+/// only the successor's answer. A replaced sentinel still stores an order, but cannot deliver it.
 async fn call_current_sentinel<T, F: Future<Output = Result<T, Failure>>>(
     client: &Client,
     call: impl Fn(Client) -> F,
@@ -155,8 +162,10 @@ async fn call_current_sentinel<T, F: Future<Output = Result<T, Failure>>>(
     let successor = pin!(client_of_later_sentinel(client));
     let first = pin!(call(client.clone()));
     let current = match select(first, successor).await {
+        // The search for a successor has finished first.
         Either::Right((Some(current), _)) => current,
         Either::Right((None, first)) => return first.await,
+        // The call has finished first. Return its answer, unless a successor is found in time.
         Either::Left((answer, successor)) => {
             let wait = if answer.is_ok() { REPLACEMENT_TIMEOUT } else { client.deadline() };
             let Ok(Some(current)) = world::timeout(wait, successor).await else {
@@ -168,15 +177,19 @@ async fn call_current_sentinel<T, F: Future<Output = Result<T, Failure>>>(
     call(current).await
 }
 
-/// Follows the roster. Returns `None` unless it names another sentinel.
+/// Updates the roster. If it names another sentinel than `client` knows, returns a client that calls the new sentinel.
 async fn client_of_later_sentinel(client: &Client) -> Option<Client> {
-    // The directory has the new pin even if this host cannot store the roster.
+    // `for_call` can fail because this host cannot store the new roster. The directory in the client's credentials
+    // still has the new sentinel's pin then, so go on.
     let current = client.for_call().await.unwrap_or_else(|_| client.clone());
     let latest = current.credentials().directory().roster()?;
     (latest.sentinel.key != client.rosters().roster().sentinel.key).then_some(current)
 }
 
-/// The intent whose rollback is requested. The id of a review names the landing that has used its approval.
+/// Returns the intent that the order should roll back, or `None` if the order asks for no rollback.
+///
+/// The order may name a *review*, which is the intent in which persons approve the change of a landing request. Then
+/// this returns the landing that has used that approval.
 async fn intent_to_undo(client: &Client, arguments: &Raise) -> Result<Option<SovereignActionIntentV1>, Failure> {
     if !arguments.verbs.contains(&NegativeVerb::Rollback) {
         return Ok(None);
@@ -189,7 +202,7 @@ async fn intent_to_undo(client: &Client, arguments: &Raise) -> Result<Option<Sov
     let Some(request) = named.request_optional.as_ref().filter(|_| named.is_review()) else {
         return Ok(Some(named));
     };
-    // A stop must not wait for a leader. Without an answer, the order names the review.
+    // A stop must not wait for a leader, so ask only briefly. Without an answer, the order names the review itself.
     let last = world::timeout(REQUEST_TIMEOUT, client.last_intent_of(request.request_id)).await;
     match last.ok().flatten().filter(|it| *it != intent) {
         Some(landing) => frozen_intent(client, landing).await.map(Some),
@@ -212,13 +225,15 @@ async fn send_order(client: Client, order: Vec<u8>) -> Result<v1::RaiseResponse,
     let mut sentinel = sentinel(&client)?;
     // A stop gets the full deadline, however long earlier answers took.
     let until = Monotonic::now().plus(client.deadline());
+    // Whether any attempt may have reached the sentinel, although no answer came back.
     let mut uncertain = false;
     loop {
         let left = until.since(Monotonic::now());
         let request = v1::RaiseRequest { order: order.clone() };
         let failure = match world::timeout(left, sentinel.raise(request)).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            // The order is stored, but not signed. The officer must learn that at once.
+            // The sentinel has stored the order, but has not signed its RED. Do not retry: the officer must learn that
+            // at once.
             Ok(Err(status)) if NoAnswer::of(&status) == Some(NoAnswer::Indeterminate) => {
                 return Err(Failure::new(ExitCode::Indeterminate, transport::status_text(&status)));
             }

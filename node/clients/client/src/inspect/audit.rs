@@ -1,11 +1,15 @@
-//! Proves offline that each move of a branch was decided.
+//! `redlatch audit`: proves offline that each move of a branch was decided.
+//!
+//! A git gate publishes journal receipts as files in the ref `refs/redlatch/receipts`. The audit verifies these files
+//! in a clone, joins their leaves into *moves* (landings, adoptions and rollbacks), and compares the moves with the
+//! commits of the branch. The arrows name the submodules:
 //!
 //! ```text
 //!   journal ──publish──▶ refs/redlatch/receipts ──files, trust policy──▶ leaves ──moves──▶ compare ◀── commit graph
 //! ```
 //!
-//! On a forge every agent can write the ref. So only the trust policy makes a receipt count, for the gate and for the
-//! auditor.
+//! On a forge, every agent can write to that ref. So the gate and the auditor both accept a receipt only if it meets
+//! the trust policy.
 
 mod compare;
 mod fetch;
@@ -38,6 +42,7 @@ pub use publish::Publisher;
 /// The ref in which a gate publishes the receipts of its repository.
 pub const RECEIPTS: &str = "refs/redlatch/receipts";
 
+/// What an audit does not prove. Every answer lists these limits.
 const LIMITS: [&str; 2] = [
     "a later stop, which may have ordered a rollback: redlatch status shows stops",
     "that this clone is up to date: an older branch with its older receipts passes too",
@@ -54,7 +59,8 @@ pub struct Audit {
     pub branch: String,
     /// The trust policy.
     pub policy: PathBuf,
-    /// The commit that the auditor accepts with its ancestors. Default: the one before the first decided move.
+    /// The commit at which the audit begins. The auditor accepts it and its ancestors without proof. Default: the
+    /// commit before the first decided move.
     pub since: Option<String>,
     /// The repository's name in the journal. Default: the only one that the receipts name.
     pub repository: Option<Name>,
@@ -64,7 +70,8 @@ impl Audit {
     /// Compares the branch with the receipts in the clone. Asks no node and no remote.
     ///
     /// # Errors
-    /// [`Unsuccessful`] with the answer if anything lacks its proof, and without one if the clone cannot be audited.
+    /// [`Unsuccessful`] if the branch is not proven; the error then carries the answer. If the clone cannot be audited
+    /// at all, the error carries no answer.
     pub async fn run(&self) -> Result<AuditedBranch, Unsuccessful<AuditedBranch>> {
         let answer = self.answer().await?;
         let failure = (!answer.proven).then(|| {
@@ -79,7 +86,7 @@ impl Audit {
 
     async fn answer(&self) -> Result<AuditedBranch, Failure> {
         let policy = read_policy(&self.policy)?;
-        // A graft would hide the real parents of a commit.
+        // Switch off git's grafts, because a graft would hide the real parents of a commit.
         let git = Git::in_folder(&self.source).with("GIT_GRAFT_FILE", "/dev/null");
         if git.is_shallow() {
             return Err(
@@ -87,7 +94,8 @@ impl Audit {
             );
         }
         let (reference, head) = self.find_branch(&git)?;
-        let graph = Graph::parse(&String::from_utf8_lossy(&git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?));
+        let listed_commits = git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?;
+        let graph = Graph::parse(&String::from_utf8_lossy(&listed_commits));
         let since = self.since.as_ref().map(|name| {
             let found = commit_of(&git, name)?.filter(|it| graph.has(it));
             found.ok_or_else(|| {
@@ -125,7 +133,8 @@ impl Audit {
         let branch =
             repositories.pop_first().map(|repository| GitRef { repository, reference: Text::lossy(&answer.reference) });
         answer.repository = branch.as_ref().map(|it| it.repository.to_string());
-        compare::compare(&graph, &branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default(), &mut answer);
+        let moves = branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default();
+        compare::compare(&graph, &moves, &mut answer);
         answer.one_server = policy.origin().stage == Stage::OneServer || answer.moves.iter().any(|it| it.one_server);
         if answer.one_server {
             answer.limits.push(ONE_SERVER_LIMIT.to_owned());
@@ -133,10 +142,13 @@ impl Audit {
         Ok(answer)
     }
 
-    /// The ref's name in the gated repository, and its commit in the clone. A tag cannot take the place of a branch.
+    /// Returns the full name of the audited ref in the gated repository, and the ref's commit in the clone.
+    ///
+    /// Only full names of refs are looked up, so that a tag of the same name cannot take the place of the branch.
     fn find_branch(&self, git: &Git) -> Result<(String, String), Failure> {
         let typed = &self.branch;
         let names = [format!("refs/remotes/{typed}"), full_ref(typed), format!("refs/remotes/origin/{typed}")];
+        // Fails if the folder is not a git repository.
         git.format()?;
         for name in names {
             if let Ok(id) = git.line(&["show-ref", "--verify", "--hash", &name]) {
@@ -152,11 +164,12 @@ impl Audit {
 /// What to do about receipts that do not meet the trust policy.
 const POLICY_ADVICE: &str = "after a change of the nodes or a recovery, run redlatch trust-policy update";
 
-/// What to do about a branch that is not proven. Each open rollback is one of its problems.
+/// Returns advice for a branch that is not proven.
 fn next_step(answer: &AuditedBranch) -> String {
     let open = answer.moves.iter().filter(|it| it.kind == compare::ORDERED && it.closed_by.is_none());
     let intents = Vec::from_iter(open.map(|it| &it.intent));
     match intents.first() {
+        // Each open rollback adds one problem. So equal counts mean that open rollbacks are the only problems.
         Some(intent) if answer.unproven.is_empty() && intents.len() == answer.problems.len() => format!(
             "redlatch red show says why the rollback is open; if it has failed, run this after the reset: redlatch land \
              --revert {intent}"
@@ -170,6 +183,7 @@ fn fetch_hint() -> String {
     format!("fetch the receipts: git fetch origin +{RECEIPTS}:{RECEIPTS}")
 }
 
+/// Returns the id of the commit that `name` refers to, or `None` if the clone has no such commit.
 fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
     match git.named_commit(name) {
         Err(GitError::NoCommit(_)) => Ok(None),
@@ -192,7 +206,8 @@ fn replaced_parties(position: u64, event: &Event) -> Vec<String> {
         .collect()
 }
 
-/// The leaves that the clone proves. Adds the rejected receipts to the answer.
+/// Verifies the receipts in the clone, and returns the leaves that they prove. Adds to `answer` the rejected receipts,
+/// the replaced parties, and the time of the latest receipt.
 async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
     let commit = commit_of(git, RECEIPTS)?
         .ok_or_else(|| Failure::usage("this clone has no journal receipts").hint(fetch_hint()))?;

@@ -1,4 +1,7 @@
-//! Lists the blocks, and says which of their receipts are fresh.
+//! Lists the blocks for `redlatch block list`, and says which of their checks have a fresh receipt.
+//!
+//! When a landing passes a block's checks, the journal keeps the runners' receipts for that block. A receipt is *fresh*
+//! while it still applies to the block as it is on the branch now.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +20,7 @@ impl Client {
     }
 }
 
-/// Like [`Client::blocks`], for a caller that has the constitution. Without blocks it asks no node.
+/// Like [`Client::blocks`], for a caller that has the constitution. If there are no blocks, it asks no node.
 pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Blocks, Failure> {
     let ratified = Vec::from_iter(constitution.blocks.iter().filter(|it| !it.is_archived()));
     let branches = BTreeSet::from_iter(ratified.iter().map(|it| it.branch.id()));
@@ -30,6 +33,7 @@ pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Bloc
     Ok(Blocks { blocks })
 }
 
+/// Describes one block. `fresh` has the encoded fresh receipts of all blocks on its branch.
 fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
     let mut receipts = fresh.iter().filter_map(|it| BlockReceiptV1::from_canonical(it).ok());
     let receipt = receipts.find(|it| block.has_scope(&it.scope) && !it.checks.is_empty());

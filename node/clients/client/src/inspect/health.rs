@@ -1,4 +1,9 @@
-//! The one verdict on the organism's health: green means that every repository can land, and that a RED gets through.
+//! Judges the organism's health, so that `redlatch status`, the manifest and the console all give the same verdict.
+//!
+//! The verdict *green* means that every repository can land, and that a RED would get through. (It is unrelated to the
+//! sentinel's GREEN.) The verdict follows from a list of *problems*, each with an *effect*: stopped, unavailable or
+//! degraded. An organism whose problems only degrade it is still green. A *party* is a process of the organism.
+//! The *stop path* is the way that a RED takes from the sentinel through the actuator into the journal.
 //!
 //! ```text
 //!   nodes' status ────────┐
@@ -6,7 +11,8 @@
 //!   `Observed` services ──┘
 //! ```
 //!
-//! Pure: [`crate::observe`] gathers the facts. Nothing here is proven, and no decision reads it.
+//! This module does no I/O: [`crate::observe`] gathers the facts. The facts are not verified, and no decision depends
+//! on the verdict.
 
 mod faults;
 mod landings;
@@ -42,13 +48,14 @@ const EXAMINE: &str = "Run redlatch doctor on their hosts";
 /// What the caller has learned about the services. Parties are named `role/name`.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The parties that must answer this caller, and have not.
+    /// The parties that would answer this caller if they were running, and have not answered.
     pub down: BTreeSet<String>,
-    /// How many milliseconds ago each service has called a node.
+    /// How many milliseconds ago each service last called a node.
     pub last_calls: BTreeMap<String, u64>,
     /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
     pub knows_all_calls: bool,
-    /// What each party has said to the caller, or to the leader. The leader's own report is about the landing queue.
+    /// What each party has reported about itself, to the caller or to the leader. The leader's own report lists the
+    /// faults that it sees in the landing queue.
     pub reports: BTreeMap<String, v1::PartyReport>,
     /// The sentinel's outbox. `None` if the caller may not ask.
     pub outbox: Option<View<Outbox>>,
@@ -59,35 +66,36 @@ pub struct Observed {
 }
 
 impl Status {
-    /// Sets `problems` and `state`. Without `rules` the organism is not green.
+    /// Sets `problems` and `state`. If `rules` is `None`, the state is never green.
     pub fn judge(&mut self, rules: Option<&InForce>, observed: &Observed) {
         let mut problems = of_nodes(self);
         problems.extend(of_stop_path(rules, observed));
         let parties = parties(self, rules, observed);
-        let is_served = self.has_majority();
+        let has_majority = self.has_majority();
         match rules {
-            Some(rules) if is_served => {
+            Some(rules) if has_majority => {
                 problems.extend(of_boot_policy(self, rules, &parties));
                 problems.extend(of_organism(self, rules, &parties));
                 problems.extend(landings::problems(self, rules, observed, &parties));
             }
-            None if is_served => {
+            None if has_majority => {
                 let text = "no node shows the rules in force";
                 problems.push(Problem::unavailable(text, "Ask again"));
             }
             _ => {}
         }
         problems.extend(self.nodes.iter().filter(|it| it.is_quarantined()).map(|node| {
-            let next = if is_served {
+            let next = if has_majority {
                 format!("Check its disk, then run redlatch node rejoin {}", node.name)
             } else {
                 "Keep its store, and see docs/runbook/lost-majority.md".to_owned()
             };
             Problem::new(Effect::Degraded, node.degraded.clone(), next).of(format!("node/{}", node.name))
         }));
+        // Every faulty party that no problem names yet degrades the organism.
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
-        let unnamed = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
-        let degraded = Vec::from_iter(unnamed.map(|party| {
+        let not_yet_named = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
+        let degraded = Vec::from_iter(not_yet_named.map(|party| {
             let text = format!("{} {}: {}", party.role, party.name, party.state);
             Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
         }));
@@ -105,6 +113,7 @@ impl Status {
         self.conclude(of_nodes(self));
     }
 
+    /// Stores the problems, the worst first, and sets the state from the worst problem.
     fn conclude(&mut self, mut problems: Vec<Problem>) {
         problems.sort_by_key(|it| it.effect);
         self.state = match problems.first().map(|it| it.effect) {
@@ -121,14 +130,15 @@ impl Status {
         nodes.filter(|it| it.unreachable.is_none() && !it.earlier_history)
     }
 
-    /// Whether a majority of the nodes answers, with a leader.
+    /// Whether a majority of the nodes answers, and one of them is the leader.
     pub fn has_majority(&self) -> bool {
         self.answering().count() > self.nodes.len() / 2 && self.answering().any(|it| it.role == "leader")
     }
 }
 
 impl Drift {
-    /// Whether the gate has seen a difference. A relay on Gitea never sees the whole protection, which is no drift.
+    /// Whether the git gate has actually seen a drift. The kind `unknown` only means that the gate cannot tell: a relay
+    /// on Gitea, for example, never sees the whole protection of a branch.
     pub fn is_known(&self) -> bool {
         self.kind != "unknown"
     }
@@ -144,16 +154,18 @@ impl Problem {
         Problem::new(Effect::Unavailable, text, next)
     }
 
+    /// Attributes the problem to the party `role/name`.
     fn of(self, party: String) -> Problem {
         Problem { party, ..self }
     }
 
+    /// Limits the problem to one repository.
     fn at(self, repository: &str) -> Problem {
         let repository = repository.to_owned();
         Problem { repository, ..self }
     }
 
-    /// Whether this is a RED whose stop is not complete. No node may know it yet.
+    /// Whether this problem is a RED whose stop is not complete. Such a RED may not have reached any node yet.
     pub fn is_open_red(&self) -> bool {
         self.effect == Effect::Stopped && self.party.starts_with("sentinel/")
     }
@@ -182,7 +194,8 @@ pub fn party_metrics(parties: &[Party], observed: &Observed, backup_age_ms: Opti
     .concat()
 }
 
-/// Each of the `series` has its labels and its value.
+/// Formats one gauge for Prometheus. Each item of `series` is the rest of a line after the name: the labels and the
+/// value.
 fn gauge(name: GaugeName, help: &str, series: impl IntoIterator<Item = String>) -> String {
     let name = name.as_str();
     let lines = Vec::from_iter(series.into_iter().map(|it| format!("{name}{it}\n")));
@@ -193,6 +206,7 @@ fn stop(text: impl Into<String>) -> Problem {
     Problem::new(Effect::Stopped, text, "See redlatch red show")
 }
 
+/// The problems that the nodes' own status shows: stops, open rollbacks, and the lack of a majority.
 fn of_nodes(status: &Status) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
     let stopped = is_stopped.then(|| stop(NODES_HAVE_STOP));
@@ -211,7 +225,8 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     stopped.into_iter().chain(rollbacks).chain(outage).collect()
 }
 
-/// A RED counts from its signature on, also if it has reached no node.
+/// The stops that the sentinel and the actuator report. A RED counts as a stop as soon as the sentinel has signed it,
+/// even if it has reached no node.
 fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     let roster = rules.map(|it| &it.roster);
     let sentinel = roster.map_or("sentinel", |it| it.sentinel.name.as_str());
@@ -219,6 +234,7 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     let hold = observed.hold.as_ref().and_then(View::seen);
     let has_open_red = match observed.outbox.as_ref().and_then(View::seen) {
         Some(outbox) => outbox.open.iter().any(|it| it.progress != "closed"),
+        // The caller has not seen the outbox, so rely on the parties' reports and on the actuator.
         None => {
             observed.reports.values().any(|it| it.open_reds > 0)
                 || hold.is_some_and(|it| it.sentinel == SentinelLine::RedOutstanding.word())
@@ -233,7 +249,8 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     open.into_iter().chain(held).collect()
 }
 
-/// The parties whose builds the boot policy refuses.
+/// One problem for each party whose build the boot policy refuses. It makes the organism unavailable if too few nodes
+/// or verifiers remain, and otherwise only degrades it.
 fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
     let refuses_unlisted = BootPolicy::of(&rules.kernel) == BootPolicy::Refuse;
     let refused = status.unlisted_builds.iter().filter(|_| refuses_unlisted);
@@ -254,7 +271,7 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
     }))
 }
 
-/// What keeps every repository from landing.
+/// The problems that prevent landings in every repository.
 fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
     let is_needed = |it: &&Party| matches!(it.role, "sentinel" | "actuator");
     let down = parties.iter().filter(is_needed).filter(|it| it.is_down());
@@ -269,7 +286,8 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
         let next = format!("Start {names}, or run redlatch doctor on their hosts");
         problems.push(Problem::unavailable(text, next));
     }
-    // A party that is down causes these too.
+    // A party that is down would also cause the symptoms that the nodes notice. Report a symptom only if no cause is
+    // known.
     if problems.is_empty() {
         problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
     }
@@ -286,7 +304,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     problems
 }
 
-/// An outage that the nodes notice by its consequences.
+/// Describes an outage that the nodes notice only by its symptoms, if there is such an outage.
 fn seen_by_nodes(status: &Status) -> Option<&'static str> {
     let signing = status.answering().filter(|it| it.degraded.is_empty());
     if signing.count() <= status.nodes.len() / 2 {
@@ -295,9 +313,10 @@ fn seen_by_nodes(status: &Status) -> Option<&'static str> {
     if status.answering().all(|it| it.witnesses_missing) {
         return Some("too few verifiers witness the journal, so nothing lands");
     }
-    // The age of the test comes from a node's clock.
-    let is_known = status.stop_path_age_ms.is_none() || status.answering().all(|it| it.clock_fit);
-    (is_known && !status.stop_path_proven)
+    // A node measures the age of the last test of the stop path with its own clock. If a clock is wrong, ignore that
+    // age.
+    let is_age_reliable = status.stop_path_age_ms.is_none() || status.answering().all(|it| it.clock_fit);
+    (is_age_reliable && !status.stop_path_proven)
         .then_some("sentinel and actuator have not tested the stop path lately, so nothing lands")
 }
 

@@ -1,4 +1,8 @@
-//! The manifest: what is known about the organism, each fact with its source and age, and which agents are present.
+//! Builds the organism's *manifest*: a list of facts about the organism, and the agents that are connected at present.
+//!
+//! Each *fact* has a name, a value, a source and an age. It is `fresh`, `stale`, or `unknown` if its source has not
+//! answered. A fact can also have a *revision*, such as an epoch or the size of the journal, and a digest. The code
+//! builds each fact as unknown first, and then adds the value with `Fact::with`.
 
 mod evidence;
 mod parties;
@@ -29,11 +33,13 @@ pub use work::{RepositoryGarden, Work};
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a repository may take to name its default branch.
 const GIT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many characters of an activity are sent. Each has at most four of the 200 bytes that a node accepts.
+/// How many characters of an agent's activity text are sent. A node accepts 200 bytes, and a character takes at most
+/// four.
 const ACTIVITY_CHARS_MAX: usize = 50;
 
 impl Client {
-    /// Asks all nodes and the brain's service. What they do not answer is `unknown` in the manifest.
+    /// Builds the manifest from the answers of all nodes and of the brain's service. A fact that they do not supply is
+    /// `unknown`.
     ///
     /// # Errors
     /// [`Failure`] if no node accepts the caller.
@@ -60,22 +66,25 @@ impl Client {
         Ok(manifest.with_digest())
     }
 
-    /// Tells the nodes what a connection of this subject does. Without an activity, the connection has ended. A node
-    /// that misses this learns it from the next call.
+    /// Tells the nodes what one connection of this subject is doing, so that manifests list it as present.
+    ///
+    /// `instance` identifies the connection. If `activity` is `None`, the connection has ended. Errors are ignored: a
+    /// node that misses this call is updated by the next one.
     pub async fn announce(&self, instance: Digest, ingress: Ingress, activity: Option<&str>) {
-        let own = v1::Connection {
+        let connection = v1::Connection {
             instance: instance.0.to_vec(),
             ingress: ingress.word().to_owned(),
             activity: activity.unwrap_or_default().chars().take(ACTIVITY_CHARS_MAX).collect(),
             is_closed: activity.is_none(),
         };
         if let Ok(client) = self.for_call().await {
-            client.nodes.presence(Some(own), NODE_TIMEOUT).await;
+            client.nodes.presence(Some(connection), NODE_TIMEOUT).await;
         }
     }
 }
 
 impl Manifest {
+    /// Sets `manifest_sha256` to the digest of the manifest's JSON, computed while that member is empty.
     fn with_digest(mut self) -> Manifest {
         self.manifest_sha256.clear();
         Manifest { manifest_sha256: Digest::of(json(&self).as_bytes()).to_string(), ..self }
@@ -101,7 +110,8 @@ impl Fact {
         }
     }
 
-    /// The same fact with a value that its source has just reported.
+    /// Makes the fact fresh, with a value that its source has just reported. `record` is the digest of the record
+    /// behind the value. If it is `None`, the value itself is hashed.
     fn with(self, value: String, revision: u64, record: Option<Digest>) -> Fact {
         Fact {
             freshness: "fresh".to_owned(),
@@ -119,7 +129,10 @@ impl Fact {
     }
 }
 
-/// The manifest of a judged status. Nodes show the `rules` only with a majority behind them.
+/// Builds the manifest from a status on which `Status::judge` has been called.
+///
+/// A node reports the `rules` only while it is in contact with a majority. So if `rules` is `None`, the facts from the
+/// nodes count as stale.
 pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
     let is_fresh = rules.is_some() && status.has_majority();
     let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
@@ -144,7 +157,8 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
     manifest.with_digest()
 }
 
-/// The facts that a node reports on its own. Without a majority they are as old as that node's last entry.
+/// The facts that a node can report without a majority. Their source is the most up-to-date node. Unless `is_fresh` is
+/// true, they are stale, and as old as that node's last entry.
 fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
     let answering = || status.answering();
     let newest: Option<&Node> = answering().max_by_key(|it| it.applied);
@@ -184,6 +198,8 @@ fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
     ]
 }
 
+/// The facts about the rules in force. Each closure below returns the arguments of `Fact::with`: value, revision,
+/// digest.
 fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
     let fact = |name, read: fn(&InForce) -> (String, u64, Option<Digest>)| {
         let unknown = Fact::unknown(name, "journal");
@@ -245,7 +261,7 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
     ]
 }
 
-/// Each connection once, as the node that has heard it last reports it.
+/// Merges the nodes' lists of connections. If several nodes list the same connection, keeps the most recent entry.
 fn merged(lists: &[Vec<v1::Present>]) -> Vec<Present> {
     let listed = lists.iter().flatten().filter_map(|entry| {
         let connection = entry.connection.as_ref()?;

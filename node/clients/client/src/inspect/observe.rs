@@ -1,6 +1,7 @@
 //! Gathers the facts for the verdict in [`crate::health`], from the nodes and from the parties that the caller may ask.
 //!
-//! Silence means nothing to a caller that a listener or a firewall rejects anyway. Such a caller relies on the nodes.
+//! Not every role may call every party. If the party or its firewall would reject the caller anyway, a missing answer
+//! does not show that the party is down. For such a party, the caller relies on what the nodes report.
 
 use std::error::Error;
 use std::io;
@@ -22,7 +23,7 @@ use crate::govern::red::show;
 use crate::inspect::health::Observed;
 use crate::node_status::{self, NODE_TIMEOUT, Reported};
 
-/// Everything that [`Status::judge`] needs besides the rules, and the status to judge.
+/// Returns the status to judge, and everything else that [`Status::judge`] needs except the rules.
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
@@ -31,25 +32,29 @@ pub async fn facts(client: &Client) -> Result<(Status, Observed), Failure> {
     Ok(merge(reported?, observed))
 }
 
-/// Adds what the leader knows. What a party has just told the caller is newer.
+/// Adds to `observed` the reports that the leader has collected from the parties.
+///
+/// If a party has just answered the caller itself, that newer report is kept, and only `unreached_ms` is taken from the
+/// leader.
 pub(super) fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observed) {
     observed.knows_all_calls = observed.present.len() >= status.answering().count().max(1);
     for report in reports {
         let unreached_ms = report.unreached_ms;
-        let known = observed.reports.entry(report.party.clone());
-        known.or_insert(report).unreached_ms = unreached_ms;
+        let entry = observed.reports.entry(report.party.clone());
+        entry.or_insert(report).unreached_ms = unreached_ms;
     }
     (status, observed)
 }
 
-/// Asks everyone at the same time.
+/// Asks the sentinel, the actuator and the verifiers, as far as the caller's role allows, and asks the nodes who has
+/// called them. All calls run at the same time.
 pub(super) async fn ask_services(client: &Client) -> Observed {
     let within = client.left().min(NODE_TIMEOUT);
     let hurried = client.with_deadline(within);
     let caller = client.credentials().identity().role;
     let verifiers = client.rosters().roster().verifiers.iter();
     let verifiers = verifiers.map(|it| client.verifier(it.verifier_id.as_str()));
-    // The configuration may have no address for a party.
+    // `flatten` drops each party for which the configuration has no address.
     let links = [client.sentinel(), client.hold_line()].into_iter();
     let links = links.chain(verifiers).flatten();
     // Ask only the parties whose outage this caller could detect.
@@ -77,7 +82,8 @@ pub(super) async fn ask_services(client: &Client) -> Observed {
     observed
 }
 
-/// `None` if the party does not accept this key, or if the configuration has no address.
+/// Converts a party's answer or failure into a view. Returns `None` if the caller cannot ask that party at all: the
+/// party does not accept the caller's key, or the configuration has no address for it.
 fn view<T>(answer: Result<T, Failure>) -> Option<View<T>> {
     match answer {
         Err(failure) if matches!(failure.code, ExitCode::Refused | ExitCode::Usage) => None,
@@ -109,7 +115,8 @@ async fn ask_party(client: &Client, link: Link, within: Duration) -> (String, bo
     };
     let caller = client.credentials().identity().role;
     let party = link.peer();
-    // Persons have the role of agents, but must reach the sentinel to raise a RED.
+    // A person's certificate has the same role as an agent's, for which a silent sentinel proves nothing. But a person
+    // must be able to reach the sentinel to raise a RED, so for a person its silence counts as an outage.
     let is_silent_sentinel = (party.role, response) == (Role::Sentinel, Response::Silence);
     let is_down = is_down(caller, party.role, response) || (is_silent_sentinel && is_person(client, within).await);
     (party.short(), is_down, report)
@@ -121,7 +128,7 @@ async fn is_person(client: &Client, within: Duration) -> bool {
 }
 
 fn response(status: &tonic::Status) -> Response {
-    // A verifier does not have this service.
+    // A verifier does not implement the call `meet`, but its rejection still shows that it runs.
     let rejects_call = matches!(status.code(), Code::Unimplemented | Code::PermissionDenied);
     let rejects_caller = matches!(transport::failed(status), Failed::NotTrusted(NotTrusted::OurCertificate { .. }));
     let mut causes = std::iter::successors(status.source(), |&it| it.source());
@@ -139,7 +146,7 @@ fn response(status: &tonic::Status) -> Response {
 fn is_down(caller: Role, party: Role, response: Response) -> bool {
     match (caller, party) {
         (Role::Operator, _) | (Role::Gate, Role::Actuator) => response != Response::Runs,
-        // The sentinel admits these roles, but its firewall may drop their calls.
+        // The sentinel accepts these roles, but its firewall may drop their calls. So silence alone proves nothing.
         (Role::Client | Role::Runner | Role::Gate, Role::Sentinel) => response == Response::NoListener,
         _ => false,
     }

@@ -1,4 +1,8 @@
-//! The organism's status: the nodes, the other parties, everything that is stopped, and what operators should do next.
+//! Builds the answer of `redlatch status`: the nodes, the other parties, everything that is stopped, and *hints* that
+//! say what operators should do next.
+//!
+//! Each submodule supplies one part of the answer, and `health` gives the verdict. `overview` puts the result into
+//! plain words for people.
 
 mod backup;
 mod builds;
@@ -34,7 +38,7 @@ impl Client {
     /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
     ///
     /// # Errors
-    /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
+    /// [`Failure`] if no node accepts the caller. An outage is no error: the answer describes it.
     pub async fn status(&self) -> Result<Status, Failure> {
         Ok(self.status_with_rules().await?.0)
     }
@@ -51,7 +55,8 @@ impl Client {
             status.hints.extend(backup::hint(&status));
         }
         status.judge(rules.as_ref(), &observed);
-        // A service's alarm is no problem by itself. A refused service reports a fault.
+        // Add the unlisted builds of services only after `judge`, because such an alarm alone is not a problem. If the
+        // boot policy refuses a service, that service reports a fault, which `judge` has seen.
         status.unlisted_builds.extend(rules.iter().flat_map(|it| builds::alarms(it, &observed)));
         let outages = status.problems.iter();
         let outages = outages.filter(|it| it.effect == Effect::Unavailable);
@@ -61,7 +66,10 @@ impl Client {
     }
 }
 
-/// Every detail of a status, with the rules in force. Its state is still that of the nodes alone.
+/// Collects the details of a status from the nodes, the sentinel, the actuator and the verifiers. Also returns the
+/// rules in force, if a node shows them.
+///
+/// The status is not fully judged yet: its `state` reflects only the nodes.
 async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
     let with_state_digest = true;
@@ -80,13 +88,15 @@ async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure>
     let rules = add_backup_and_hints(client, &mut report).await;
     report.hints.extend(quarantine_hint(&report.nodes, &answers));
     if report.feature_level.0 >= RUN_LEVEL && report.has_majority() {
+        // The crew consists of the workers and reviewers.
         let crew = client.nodes.crew(client.left().min(NODE_TIMEOUT)).await.unwrap_or_default();
         report.hints.extend(crew.members.iter().filter_map(network_hint));
     }
     Ok(((report, reports_of_leader(&answers)), rules))
 }
 
-/// Names the nodes that answer, and lack the setting `quarantine`. Earlier builds always lack it.
+/// Returns a hint that names the answering nodes without the setting `quarantine`, if there are any. A node of an
+/// earlier build never has that setting.
 fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>]) -> Option<String> {
     let lacking = nodes.iter().zip(answers).filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.allows_quarantine));
     let names = Vec::from_iter(lacking.map(|(node, _)| node.name.as_str())).join(", ");
@@ -98,7 +108,7 @@ fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>
     })
 }
 
-/// Names a worker or reviewer whose program can reach any host.
+/// Returns a hint if the program of this worker or reviewer can reach any host.
 fn network_hint(member: &v1::CrewMember) -> Option<String> {
     if member.announcement.as_ref()?.is_confined {
         return None;
@@ -119,9 +129,9 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
     let now_ms = world::now_unix_ms();
     let signed_at_ms = backup.as_ref().map(|it| it.signed_at_ms);
     report.backup_age_ms = signed_at_ms.map(|it| now_ms.saturating_sub(it).into());
-    let answers = |voter: &&RosterNode| report.answering().any(|it| it.name == voter.name.as_str());
+    let is_answering = |voter: &&RosterNode| report.answering().any(|it| it.name == voter.name.as_str());
     let roster = client.rosters().roster();
-    let answering = roster.voters().filter(answers).count();
+    let answering = roster.voters().filter(is_answering).count();
     let mut in_force = None;
     if answering > 0 {
         let governance = client.nodes.governance(client.left().min(NODE_TIMEOUT)).await.ok();

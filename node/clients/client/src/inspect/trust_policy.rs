@@ -1,13 +1,16 @@
-//! Updates a trust policy from its own roster to the current one.
+//! `redlatch trust-policy update`: rewrites a trust policy file that was made for an earlier roster, so that it fits
+//! the current roster.
 //!
 //! ```text
 //!   genesis ─▶ rosters, each proven by the previous one ◀─ roster changes, shown by any node
 //!   policy file: which of these rosters? ──▶ policy of the newest one ─▶ replaces the file atomically
 //! ```
 //!
-//! A trust policy lists the keys whose signatures make a receipt valid. They change with the roster, the list of nodes
-//! and verifiers. The nodes need not be trusted, because every roster change is verified here. A file that is newer
-//! than the proven rosters is not changed.
+//! A trust policy lists the keys whose signatures make a receipt valid. These keys change with the roster, which lists
+//! the nodes and verifiers. The nodes need not be trusted, because every roster change is verified here.
+//!
+//! An updated file begins with a *mark*: a comment line with the number of its roster. A file that is newer than the
+//! proven rosters is not changed.
 
 use std::path::Path;
 
@@ -27,11 +30,11 @@ use crate::failure::Failure;
 const MARK: &str = "# roster ";
 
 impl Client {
-    /// Follows the changes of the roster, and writes the policy of the newest proven one to a policy file. The default
-    /// is the configured file.
+    /// Follows the changes of the roster, and writes the policy of the newest proven roster to `file`. If `file` is
+    /// `None`, updates the configured policy file.
     ///
     /// # Errors
-    /// [`Failure`] if no node answers, or if the nodes prove less than the file already has.
+    /// [`Failure`] if no node answers, or if the file is for a later roster or history than the nodes can prove.
     pub async fn update_trust_policy(&self, file: Option<&Path>) -> Result<PolicyUpdated, Failure> {
         let mut client = self.clone();
         let path = file.unwrap_or(self.policy_file());
@@ -92,20 +95,23 @@ impl From<NotUpdated> for Failure {
     }
 }
 
+/// Returns the policy for the newest of the proven `rosters`, unless that would take the file back to an earlier roster
+/// or history. `old` and `mark` are the file's present policy and mark.
 fn prepare(old: &Policy, mark: Option<RosterEpoch>, rosters: &RosterChain) -> Result<Prepared, NotUpdated> {
     let proven = rosters.epoch();
     if let Some(file) = mark.filter(|file| *file > proven) {
         return Err(NotUpdated::NodesBehind { file, proven });
     }
-    let file = old.origin();
-    let known = rosters.origin();
-    if file.organism == known.organism && file.history > known.history {
-        return Err(NotUpdated::EarlierHistory { file: file.history, proven: known.history });
+    let file_origin = old.origin();
+    let proven_origin = rosters.origin();
+    if file_origin.organism == proven_origin.organism && file_origin.history > proven_origin.history {
+        return Err(NotUpdated::EarlierHistory { file: file_origin.history, proven: proven_origin.history });
     }
     Ok(Prepared { epoch: proven, policy: rosters.policy(old).map_err(NotUpdated::NoKnownRoster)? })
 }
 
-/// The roster that the file names. A file published with a genesis, or written by hand, names none.
+/// Returns the roster number in the file's mark. Returns `None` if there is no mark, as in a file that was published
+/// with a genesis or written by hand.
 fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
     let bytes = file::read_file(path)?;
     let text = text::decode(&bytes).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
@@ -135,8 +141,8 @@ fn answer(path: &Path, old: &Policy, update: &Prepared) -> PolicyUpdated {
     let before = keys(old);
     let after = keys(&update.policy);
     let labels_missing_in = |other: &[(String, String)], keys: &[(String, String)]| {
-        let new = keys.iter().filter(|it| !other.contains(it));
-        new.map(|(label, _)| label.clone()).collect()
+        let missing = keys.iter().filter(|it| !other.contains(it));
+        missing.map(|(label, _)| label.clone()).collect()
     };
     PolicyUpdated {
         policy: path.display().to_string(),

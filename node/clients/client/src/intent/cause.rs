@@ -1,8 +1,12 @@
 //! Why an intent does not commit, whether waiting can help, and what the reader can do.
 //!
-//! One refusal code has several causes: `sentinel_required` follows a RED, an ended epoch, a forbidden branch and an
-//! outage. `land`, `approve`, `intent show` and the console all take the cause from here. Nothing here is proven. A
-//! lying node can make a command give up, but cannot make it succeed.
+//! A refusal code alone does not say enough. For example, `sentinel_required` can result from a RED, an ended epoch, a
+//! forbidden branch or an outage. This module finds the *cause* behind the code, for `land`, `approve`, `intent show`
+//! and the console. It uses the intent's *progress* (the leader's report on the decision) and its *surroundings* (the
+//! current rules, and the state of its resource). An intent is *void* if these have changed so that it can never
+//! commit.
+//!
+//! The nodes' answers are not verified here. A lying node can make a command give up, but cannot make it succeed.
 
 use std::time::Duration;
 
@@ -45,7 +49,7 @@ pub(crate) enum Prospect {
 /// Why an intent has not committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cause {
-    /// The refusal code. A newer node may report one that this build does not know.
+    /// The refusal code. A newer node may report a code that this build does not know.
     pub(crate) code: String,
     /// The cause for programs. It also chooses the hint.
     pub(crate) kind: Option<FailureCause>,
@@ -59,13 +63,16 @@ pub(crate) struct Cause {
 pub(crate) struct Surroundings {
     pub(super) rules: InForce,
     pub(super) resource: v1::ResourceResponse,
-    /// Whether the intent is a review that has survived a change of the organism.
+    /// Whether the intent is a review from an earlier epoch that its landing request still uses. The new epoch has not
+    /// voided such a review.
     pub(super) is_kept_review: bool,
 }
 
 impl Surroundings {
-    /// Returns `None` if no node answers in time. Call this before asking for the progress: an intent that commits
-    /// changes its own surroundings, and the later progress then shows the commit.
+    /// Asks the nodes for the surroundings of an intent. Returns `None` if no node answers in time.
+    ///
+    /// Call this before asking for the progress. An intent that commits changes its own surroundings, so they can make
+    /// it look void. A progress that is fetched afterwards shows the commit, and prevents that mistake.
     pub(crate) async fn fetch(
         client: &Client,
         intent: &SovereignActionIntentV1,
@@ -80,7 +87,8 @@ impl Surroundings {
         Some(Surroundings { rules, resource: resource.ok()?, is_kept_review })
     }
 
-    /// What the verifiers' decision needs. `None` for other decisions, and if the rules have changed since the freeze.
+    /// Returns how many approvals, from how many failure domains, the verifiers' decision needs. Returns `None` if the
+    /// verifiers do not decide this intent, or if these rules have changed since the freeze.
     pub(crate) fn floors(&self, intent: &SovereignActionIntentV1) -> Option<Floors> {
         let spec = &self.rules.constitution.independence_spec;
         let applies = intent.required_authority_variant == AuthorityVariant::AgentQuorum
@@ -88,7 +96,7 @@ impl Surroundings {
         applies.then(|| Floors::of(&self.rules.kernel, spec))
     }
 
-    /// The change since the freeze that has voided the intent.
+    /// If a change since the freeze has voided the intent, returns the refusal that names that change.
     pub(super) fn void_reason(&self, intent: &SovereignActionIntentV1) -> Option<Refusal> {
         let rules = &self.rules;
         let version = self.resource.store_version;
@@ -96,12 +104,14 @@ impl Surroundings {
         reason.filter(|it| !(self.is_kept_review && *it == Refusal::EpochFenced))
     }
 
-    /// Why an intent that is not committed never will be, at state time `now`.
+    /// Returns the reason why an uncommitted intent can never commit: it is void, or its grant allows no action at
+    /// state time `now`. Returns `None` if the surroundings show no such reason.
     fn cause(&self, intent: &SovereignActionIntentV1, is_decided: bool, now: u64) -> Option<Cause> {
         Some(match self.void_reason(intent) {
             Some(Refusal::StaleHead) => self.stale_head(intent),
             Some(refusal) if is_decided => Cause::of_refusal(refusal),
-            // The sentinel is asked first, so the missing GREEN is the code.
+            // An undecided intent goes to the sentinel first, and a void intent gets no GREEN. So the code is
+            // `sentinel_required`, and the underlying refusal follows in brackets.
             Some(refusal) => {
                 Cause::new(Refusal::SentinelRequired, usual_cause(refusal)).and(&format!(" ({})", refusal.code()))
             }
@@ -140,7 +150,7 @@ pub(crate) struct Observation<'a> {
     pub(crate) surroundings: Option<&'a Surroundings>,
     pub(crate) progress: &'a v1::ProgressResponse,
     pub(crate) floors: Option<Floors>,
-    /// State time, or an earlier time.
+    /// The state time. An earlier time is allowed: an expired grant may then go unnoticed.
     pub(crate) now: u64,
 }
 
@@ -148,9 +158,9 @@ impl Observation<'_> {
     /// Why the intent has not committed. `None` if nothing is known to be in its way.
     pub(crate) fn cause(&self) -> Option<Cause> {
         let stage = self.progress.stage.as_str();
-        // From PREPARE on, a leaf of the journal says how the intent ends.
-        let is_open = stage == UNDECIDED_STAGE || stage == "authorized";
-        let surroundings = self.surroundings.filter(|_| is_open);
+        // Use the surroundings only before PREPARE. From then on, a leaf of the journal says how the intent ends.
+        let is_before_prepare = stage == UNDECIDED_STAGE || stage == "authorized";
+        let surroundings = self.surroundings.filter(|_| is_before_prepare);
         let is_decided = stage != UNDECIDED_STAGE;
         let void = surroundings.and_then(|it| it.cause(self.intent, is_decided, self.now));
         void.or_else(|| self.reported_cause())
@@ -161,6 +171,7 @@ impl Observation<'_> {
         let progress = self.progress;
         let by_policy = self.intent.required_authority_variant == AuthorityVariant::Policy;
         let Ok(refusal) = progress.refusal.parse::<Refusal>() else {
+            // Either the leader reports no refusal, or this build does not know its code.
             let code = progress.refusal.clone();
             let prospect = self.waiting_or(Prospect::Over);
             return (!code.is_empty()).then_some(Cause { code, kind: None, what: String::new(), prospect });
@@ -185,6 +196,7 @@ impl Observation<'_> {
         if self.progress.over { ended } else { Prospect::Waiting }
     }
 
+    /// The cause behind the refusal `sentinel_required`.
     fn missing_green(&self) -> Cause {
         let progress = self.progress;
         let refusal = Refusal::SentinelRequired;
@@ -193,7 +205,8 @@ impl Observation<'_> {
             let cause = Cause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));
             return Cause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
         }
-        // The journal refuses a step in spite of a GREEN only while the stop path is not proven.
+        // If the leader's notes name the refusal, the journal has refused a step although the sentinel gave GREEN. That
+        // happens only while the stop path is not proven.
         let kind = if reported::notes_name(&progress.notes, refusal) {
             FailureCause::StopPathUntested
         } else {
@@ -202,6 +215,8 @@ impl Observation<'_> {
         Cause { prospect: self.waiting_or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
     }
 
+    /// The cause of a ballot that has ended without a quorum. It is an outage if offline verifiers could have completed
+    /// the quorum. Otherwise the refusal is final.
     fn missing_votes(&self, refusal: Refusal) -> Cause {
         let reported: Vec<_> = self.progress.votes.iter().map(votes::of_node).collect();
         match &votes::needed_back(self.floors, &reported)[..] {
@@ -215,13 +230,13 @@ impl Observation<'_> {
 }
 
 impl Cause {
-    /// A cause that ends the intent, in its usual words.
+    /// A cause that ends the intent, described by the standard words for `kind`.
     pub(crate) fn new(refusal: Refusal, kind: impl Into<Option<FailureCause>>) -> Cause {
         let kind = kind.into();
         Cause { kind, ..Cause::over(refusal, kind.map_or("", FailureCause::words)) }
     }
 
-    /// A cause that ends the intent, and that only these words describe.
+    /// A cause that ends the intent, and has no `kind`. Only the text `what` describes it.
     pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
         Cause { code: refusal.code().to_owned(), kind: None, what: what.into(), prospect: Prospect::Over }
     }
@@ -237,7 +252,7 @@ impl Cause {
         self
     }
 
-    /// `None` if this build does not know the code.
+    /// Parses the refusal code. Returns `None` if this build does not know the code.
     pub(crate) fn refusal(&self) -> Option<Refusal> {
         self.code.parse().ok()
     }
@@ -252,7 +267,8 @@ impl Cause {
         self.kind.and_then(FailureCause::hint).or(self.refusal().map(Refusal::hint))
     }
 
-    /// The failure with which a command ends: the code, the cause or else the code's meaning, and the hint.
+    /// The failure with which a command ends. Its text has the code, followed by `what`, or by the code's general
+    /// meaning if `what` is empty.
     pub(crate) fn failure(&self) -> Failure {
         let refusal = self.refusal();
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
@@ -266,13 +282,13 @@ impl Cause {
             hint: self.hint().map(str::to_owned),
             refusal: self.refusal(),
             cause: self.kind,
-            // Parts of the text come from a node.
+            // `Text::lossy` replaces control characters, because parts of the text come from a node.
             ..Failure::new(code, Text::lossy(&text).to_string())
         }
     }
 }
 
-/// Whether the journal refuses the same step of the same intent again, however long the leader tries.
+/// Whether the journal would keep giving this refusal for the same intent, however long the leader retries.
 fn is_permanent(refusal: Refusal) -> bool {
     matches!(
         refusal,
@@ -288,7 +304,7 @@ fn is_permanent(refusal: Refusal) -> bool {
     )
 }
 
-/// The cause of a refusal that has only one.
+/// Returns the cause of a refusal that has only one possible cause, and `None` for any other refusal.
 fn usual_cause(refusal: Refusal) -> Option<FailureCause> {
     match refusal {
         Refusal::RedLatched | Refusal::Frozen => Some(FailureCause::Stopped),
@@ -325,9 +341,13 @@ async fn is_voided(client: &Client, intent: IntentDigest) -> bool {
     end.is_ok_and(|(_, leaf)| matches!(Event::from_canonical(&leaf), Ok(Event::Voided(..))))
 }
 
-/// The stops and the epoch at the time of a proposal. They tell a change of the organism from a stop.
+/// The epoch and the stops at the time of a proposal.
+///
+/// Both a change of the organism and a stop begin a new epoch, which voids the proposal. Comparing these values with
+/// later ones shows which of the two has happened.
 pub struct Circumstances {
     epoch: AutonomyEpoch,
+    /// The number of the latest latch, the number of the root's acts, and the stops in force.
     stops: (LatchNumber, u64, Vec<Ground>),
 }
 
@@ -338,16 +358,17 @@ impl Circumstances {
         Ok(Circumstances { epoch: rules.epoch.autonomy_epoch, stops: (latch, rules.root_acts, rules.grounds.clone()) })
     }
 
-    /// Whether a proposal has failed only because a change to the organism came between. Never after a stop.
+    /// Whether the caller may propose again, because its proposal has failed only due to a change of the organism.
+    /// Always false if there has been a stop since the proposal.
     pub async fn allow_another_proposal(&self, client: &Client, failure: &Failure) -> bool {
-        // A renewal or promotion gives the named grant another id.
+        // `Unauthorized` can result from a change too: a renewal or promotion gives the proposal's grant another id.
         let may_be_void = matches!(failure.refusal, Some(Refusal::EpochFenced | Refusal::Unauthorized))
             || failure.cause == Some(FailureCause::EpochEnded);
         if failure.code != ExitCode::Refused || !may_be_void {
             return false;
         }
         client.restart_deadline();
-        // The node that answers first may not have applied the change yet.
+        // Ask the nodes in turn until one shows a later epoch, because a node may not have applied the change yet.
         for _ in client.nodes.members() {
             let Ok(rules) = client.in_force().await else {
                 return false;

@@ -1,4 +1,4 @@
-//! Fetches a frozen intent with its proof.
+//! Fetches a stored (*frozen*) intent by its digest, and verifies the receipt of the leaf that has stored it.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
@@ -10,7 +10,7 @@ use redlatch_types::records::SovereignActionIntentV1;
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// The intent in a proven freeze.
+/// Returns the intent with this digest, after verifying that the journal contains it.
 ///
 /// # Errors
 /// [`Failure`] if no node proves it.

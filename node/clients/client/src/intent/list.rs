@@ -1,6 +1,6 @@
-//! The intents that are not over, and which of them wait for persons.
+//! `redlatch intent list`: the *live* intents, which have not ended yet, and which of them wait for persons.
 //!
-//! One node reports them, and nothing proves them. `redlatch approve` proves an intent before a person decides.
+//! The list comes from one node, and is not verified. `redlatch approve` verifies an intent before a person decides.
 
 use redlatch_model::view::INTENTS_MAX;
 use redlatch_proto::v1;
@@ -17,10 +17,11 @@ impl Client {
     pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
         let client = &self.for_call().await?;
         let listed = client.ask(async |left| client.nodes.all_intents(left).await);
-        let (intents, last_page) = listed.await?;
+        let (intents, last_page_length) = listed.await?;
         let intents: Vec<_> = intents.into_iter().map(live_intent).collect();
         let next = next_step(&intents, client.genesis.kind);
-        Ok(Answered { answer: LiveIntents { intents, is_cut: last_page >= INTENTS_MAX }, next })
+        // If the last page is full, a node of an earlier build has cut the list.
+        Ok(Answered { answer: LiveIntents { intents, is_cut: last_page_length >= INTENTS_MAX }, next })
     }
 }
 
@@ -49,6 +50,7 @@ impl LiveIntent {
     }
 }
 
+/// Suggests approving the first intent that waits for persons, and counts the other waiting intents.
 fn next_step(intents: &[LiveIntent], kind: OrganismKind) -> Option<FollowUp> {
     let mut waiting = intents.iter().filter(|it| it.waits_for_persons());
     Some(FollowUp::Approve { intent: waiting.next()?.intent.parse().ok()?, others: waiting.count(), kind })

@@ -1,5 +1,9 @@
-//! Collects what persons and verifiers say against an intent. Agents and workers read only the final failure, so that
-//! failure lists every objection.
+//! Collects what persons and verifiers say against an intent, while a command waits for its decision.
+//!
+//! An *objection* is a person's decline, or a rejecting *finding*: what one evaluator of a verifier says about the
+//! intent.
+//! Agents and workers read only the failure with which the command ends, so the objections are appended to that
+//! failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +21,14 @@ const FINDINGS_MAX: usize = 20;
 pub(crate) struct Objections {
     /// Who has declined and why, in the order of the journal.
     pub(super) declines: Vec<String>,
-    /// Each rejecting finding with its verifiers, as nodes report them.
+    /// Maps each sentence of a rejecting finding to the verifiers that have made it, as nodes report them.
     findings: BTreeMap<String, BTreeSet<String>>,
     /// The votes in the last answer of a node.
     votes: Vec<v1::ProgressVote>,
 }
 
 impl Objections {
-    /// Adds the rejecting findings of votes and advice.
+    /// Adds the rejecting findings from the verifiers' votes, and from their advice on an intent that persons decide.
     pub(super) fn add_findings(&mut self, progress: &v1::ProgressResponse) {
         self.votes.clone_from(&progress.votes);
         let votes = progress.votes.iter().map(|it| (&it.verifier, &it.findings));
@@ -43,8 +47,12 @@ impl Objections {
         self.votes.iter().any(|it| it.verdict == VoteVerdict::Reject.word() && it.findings.is_empty())
     }
 
-    /// The exceeded limit, if at least `threshold` verifiers object to nothing but the size of the change.
+    /// If only its size keeps the change from being approved, returns the sentence that names the exceeded limit.
+    ///
+    /// At least `threshold` verifiers must either approve or object only to the size, and at least one of them must
+    /// have a finding about the size.
     pub(crate) fn only_size(&self, threshold: u64) -> Option<Text> {
+        // An evaluator that objects only to the size begins its last sentence with "size: ".
         let is_size = |finding: &&v1::ProgressFinding| {
             finding.sentences.last().and_then(|it| it.split_once(": ")).is_some_and(|(word, _)| word == SIZE_FINDING)
         };
@@ -64,7 +72,7 @@ impl Objections {
         self.explain_findings(failure)
     }
 
-    /// Appends one line for each finding, for a failure that has the declines already.
+    /// Appends one line for each finding, for a failure whose text already includes the declines.
     pub(crate) fn explain_findings(&self, mut failure: Failure) -> Failure {
         let findings = self.findings.iter().take(FINDINGS_MAX).map(|(finding, verifiers)| {
             let verifiers = Vec::from_iter(verifiers.iter().map(String::as_str)).join(", ");

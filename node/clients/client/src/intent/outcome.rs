@@ -1,4 +1,8 @@
-//! What happened to an intent: a stable word, a sentence for people, and the next step for the reader.
+//! Derives the outcome of an intent from the journal's last leaf about it, for `redlatch intent show`.
+//!
+//! Each outcome has a stable word for programs, a sentence for people, and often a next step for the reader. An intent
+//! that succeeds is frozen (stored), authorized (decided), prepared and committed. Then its executor claims the effect
+//! and reports the result, or the journal itself puts a change to the organism into force.
 
 use redlatch_gate::rules::binding::call_of;
 use redlatch_journal::summary;
@@ -28,13 +32,13 @@ pub(super) enum IntentOutcome {
     Refused(Refusal),
     /// The proposer withdrew the intent, with this reason.
     Withdrawn(String),
-    /// Persons declined the intent. Says who was last, and why.
+    /// Persons declined the intent. The text says who declined last, and why.
     Declined(String),
     /// A new epoch has ended the intent before its effect.
     Voided,
     /// The intent, or the decision on it, has expired.
     Expired,
-    /// The approvals of this review have decided that intent.
+    /// The intent is a review, and its approvals were used to decide the intent with this digest.
     Spent(IntentDigest),
     /// Decided, but not prepared yet.
     Authorized,
@@ -52,7 +56,7 @@ pub(super) enum IntentOutcome {
     Withheld,
     /// The executor has reported this outcome, and this head of the resource.
     Ended(OutcomeKind, Bytes),
-    /// A stop has ordered a rollback. The executor has reported this outcome of it, if any.
+    /// A stop has ordered a rollback. The value is the rollback's outcome, or `None` if none is reported yet.
     Undoing(Option<OutcomeKind>),
     /// A change to the organism is in force.
     InForce,
@@ -79,6 +83,7 @@ impl IntentOutcome {
                 IntentOutcome::Withdrawn(withdrawal.map_or(String::new(), |it| it.reason.to_string()))
             }
             Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
+            // The landing queue has ended this intent. Either its request has ended, or it goes on with another intent.
             Event::Queue(it, _) => {
                 it.end().map_or(IntentOutcome::Withdrawn(REPLACED.to_owned()), IntentOutcome::of_request)
             }
@@ -212,8 +217,10 @@ impl IntentOutcome {
                 cause_hint.map(str::to_owned)
             }
             IntentOutcome::Withdrawn(reason) => {
-                let known = reported::cause_in(reason).and_then(FailureCause::hint).or(cause_hint).map(str::to_owned);
-                known.or_else(|| reported::refusal_in(reason).and_then(hint))
+                // The stored reason may name the cause or the refusal that has led to the withdrawal.
+                let of_cause =
+                    reported::cause_in(reason).and_then(FailureCause::hint).or(cause_hint).map(str::to_owned);
+                of_cause.or_else(|| reported::refusal_in(reason).and_then(hint))
             }
             IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
             IntentOutcome::Voided => hint(Refusal::EpochFenced),

@@ -1,4 +1,4 @@
-//! What happened to an intent, and why.
+//! Builds the answer of `redlatch intent show`: what happened to an intent, and why.
 //!
 //! ```text
 //!   journal: freeze ▸ decision ▸ … ▸ effect   each leaf with its receipt ─┐
@@ -6,8 +6,9 @@
 //!            state time, current rules ───────────────────────────────────┘
 //! ```
 //!
-//! A decision comes from its leaf, and a receipt proves it. Only the leader knows the progress of an undecided intent,
-//! and nothing proves it. The output says which of the two applies.
+//! If the intent is decided, the decision is read from its leaf, and a receipt proves that leaf. Before that, only the
+//! leader knows the *progress* of the decision (the sentinel's verdict, the votes and some notes), and its report
+//! cannot be verified. The output says whether the decision is proven.
 
 use futures::future::join_all;
 use redlatch_ballot::tally::Floors;
@@ -42,11 +43,11 @@ struct FetchedLeaf {
 
 /// Everything known about an intent.
 pub(super) struct IntentFacts {
-    /// Whether persons can decide in the terminal.
+    /// The kind of the organism. It determines whether persons can decide in the terminal.
     pub(super) kind: OrganismKind,
     pub(super) digest: IntentDigest,
     pub(super) intent: SovereignActionIntentV1,
-    /// In the order of their positions. The freeze comes first.
+    /// The leaves about the intent, in the order of their positions. The freeze comes first.
     steps: Vec<FetchedLeaf>,
     /// Progress of the decision, from the node that knows most.
     progress: v1::ProgressResponse,
@@ -54,7 +55,7 @@ pub(super) struct IntentFacts {
     pub(super) surroundings: Option<Surroundings>,
     /// How many approvals, from how many failure domains, the verifiers' decision needs.
     floors: Option<Floors>,
-    /// Why the committed effect can never be claimed.
+    /// Set if the intent is committed, but its effect can never be claimed: the refusal that a claim would get.
     claim_refusal: Option<Refusal>,
     /// State time in milliseconds.
     now: u64,
@@ -69,6 +70,7 @@ impl Client {
         let client = &self.for_call().await?;
         let facts = fetch_facts(client, digest).await?;
         let mut report = report(&facts);
+        // If this intent did not succeed, its landing request may have gone on without it. Then point to that.
         if ["voided", "refused", "withdrawn", "expired", "aborted", "withheld", "failed"].contains(&&*report.state) {
             report.next = client.replacement_hint(&facts.intent).await.or(report.next);
         }
@@ -76,8 +78,10 @@ impl Client {
     }
 }
 
-/// What the verifiers advise the persons who decide an intent. Reports how earlier intents for its commit have ended. A
-/// node says all this, and nothing proves it.
+/// Returns the verifiers' advice for the persons who decide an intent. Also shows the user the node's notes about the
+/// checks, and about how earlier intents for the same commit have ended.
+///
+/// All of this is what a node reports, and is not verified.
 pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<Advice> {
     let progress = fetch_progress(client, intent).await;
     for kind in [CHECK_NOTE, EARLIER_NOTE] {
@@ -93,6 +97,7 @@ const CHECK_NOTE: &str = "check ";
 /// How a node's note about an earlier intent begins.
 const EARLIER_NOTE: &str = "earlier: ";
 
+/// The notes that begin with the prefix `kind`, without that prefix.
 fn notes(progress: &v1::ProgressResponse, kind: &str) -> Vec<String> {
     let notes = progress.notes.iter();
     notes.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect()
@@ -141,7 +146,8 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
     })
 }
 
-/// Fetches a leaf, and its proof if one arrives in time. An invalid proof ends the command.
+/// Fetches the leaf with this key, and verifies its receipt if that arrives in time. Returns `None` if the journal has
+/// no such leaf. Fails if the receipt is invalid.
 async fn fetch_leaf(client: &Client, key: IndexKey) -> Result<Option<FetchedLeaf>, Failure> {
     let at = At::IndexKey(key.to_bytes());
     let (position, bytes) = match client.ask(async |left| client.nodes.leaf(at, left).await).await {
@@ -183,7 +189,7 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
     answers.max_by_key(known_votes).unwrap_or_default()
 }
 
-/// The summary of a committed change that waits for its time.
+/// If the intent is a committed change whose activation time is still ahead, returns the summary for that case.
 fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
     let begins_at = facts.intent.payload.activates_at();
     let void = facts.surroundings.as_ref().and_then(|it| it.void_reason(&facts.intent));
@@ -209,12 +215,13 @@ fn report(facts: &IntentFacts) -> IntentReport {
     };
     let cause = observation.cause();
     let intent_outcome = outcome_of(facts, cause.as_ref());
-    // From PREPARE on, refusals of earlier attempts no longer matter.
-    let is_waiting = intent_outcome == IntentOutcome::Authorized;
-    let cause = cause.filter(|_| intent_outcome.is_undecided() || is_waiting);
+    // Keep the cause only before PREPARE. From then on, refusals of earlier attempts do not matter.
+    let awaits_prepare = intent_outcome == IntentOutcome::Authorized;
+    let cause = cause.filter(|_| intent_outcome.is_undecided() || awaits_prepare);
     let cause = cause.as_ref();
     let decision = decision(facts, cause.and_then(Cause::refusal));
-    // A WITHHELD ends the ballot before the verifiers can answer.
+    // The sentinel's WITHHELD ends the ballot before the verifiers can answer, so their votes are not listed as
+    // missing.
     let is_withheld = progress.verdict == Verdict::Withheld.word();
     let missing = if intent_outcome.is_undecided() && !decision.proven && !is_withheld {
         votes::missing(facts.floors, &decision.votes)
@@ -272,8 +279,8 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         _ => None,
     });
     let progress = &facts.progress;
-    let earlier = facts.intent.declined_optional.iter();
-    let earlier = earlier.map(|it| format!("persons decide: {it}"));
+    let earlier_decline = facts.intent.declined_optional.iter();
+    let earlier_decline = earlier_decline.map(|it| format!("persons decide: {it}"));
     let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
         NoteKind::FailedTry => format!("check {name} has {it}"),
         NoteKind::Owners => format!("owners in {name} decide: {it}"),
@@ -293,7 +300,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         approvers: Vec::new(),
         clauses: Vec::new(),
         refusal: refusal.map(|it| it.code().to_owned()),
-        notes: earlier.chain(noted).chain(progress.notes.clone()).collect(),
+        notes: earlier_decline.chain(noted).chain(progress.notes.clone()).collect(),
     };
     match decided {
         Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),

@@ -1,4 +1,7 @@
-//! Says why a landing request has ended, with every reason and comment.
+//! The texts and failures that tell an agent why its landing did not happen.
+//!
+//! They cover a landing whose intent the journal has refused to freeze, and a landing request that has ended in the
+//! queue. The text for an ended request includes every reason and comment.
 
 use std::path::Path;
 
@@ -12,12 +15,15 @@ use crate::clone::without_login;
 use crate::escape::{self, shell_word};
 use crate::failure::{Failure, FailureCause, refused};
 
-/// Why an intent has ended whose request is still open.
+/// The reason to show for an intent that has ended while its landing request is still open.
 pub(crate) const REPLACED: &str = "its landing request goes on with another intent; see redlatch queue";
 
 const ALREADY_CONTAINED: &str = "the branch has the change already";
 
 /// The failure for a refused freeze, with a hint that fits a landing.
+///
+/// `for_mission` says whether the landing belongs to a mission. `has_authority` says whether anyone could decide it:
+/// the agent has a grant, or persons are asked.
 pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
         Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
@@ -59,8 +65,9 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
     refused(refusal).hint(hint)
 }
 
-/// The end in words. Each reason or comment has a line.
+/// Says in words why a landing request has ended. Each reason or comment gets a line of its own.
 pub fn describe_end(end: &RequestEndV1) -> String {
+    // Lists the remarks as "VERB by AUTHOR: REMARK". With an empty verb, lists the remarks alone.
     let lines = |verb: &str| {
         let remarks = end.remarks.iter().map(|(author, remark)| match verb {
             "" => format!("{remark}"),
@@ -121,7 +128,8 @@ pub(crate) fn already_contained() -> Failure {
     Cause { what: ALREADY_CONTAINED.to_owned(), ..cause }.failure()
 }
 
-/// How to resolve a conflict with a branch of the gated repository. A relative address starts at `folder`.
+/// Says how to resolve a conflict with a branch of the gated repository at `address`. If `address` is a relative path,
+/// it is relative to `folder`.
 pub(crate) fn conflict_hint(folder: &Path, address: &str, reference: &str) -> String {
     let path = folder.join(address).canonicalize().ok().filter(|_| address.contains('/'));
     let address = shell_word(&path.map_or_else(|| without_login(address), |it| it.display().to_string()));

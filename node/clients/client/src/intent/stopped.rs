@@ -1,7 +1,8 @@
-//! Asks the nodes whether a stop has overtaken a committed effect, and which stops are in force.
+//! Asks the nodes whether a stop or a new epoch has come between an intent's COMMIT and the claim of its effect, and
+//! which stops are in force.
 //!
-//! The journal has a leaf about such an effect only if its executor tries to claim it. An executor that has seen the
-//! stop does not try.
+//! Reading the journal is not enough for this. The journal gets a leaf about a prevented effect only if the executor
+//! tries to claim it, and an executor that has seen the stop does not try.
 
 use std::time::Duration;
 
@@ -13,11 +14,14 @@ use crate::client::{Client, random};
 use crate::escape;
 use crate::node_status;
 
-/// How long the nodes may take to name the stops. The tools for agents have little time left for that.
+/// How long the nodes may take to name the stops. It is short, because the tools for agents have little time left when
+/// they ask.
 const STOPS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why the committed effect of an intent from this epoch can never be claimed. `None` if it can, if it is claimed
-/// already, or if no node answers.
+/// Returns the reason why the committed effect of an intent can never be claimed. `epoch` is the intent's autonomy
+/// epoch.
+///
+/// Returns `None` if the effect can still be claimed, if it is claimed already, or if no node answers.
 pub(crate) async fn fetch_claim_refusal(
     client: &Client,
     intent: IntentDigest,
@@ -29,7 +33,11 @@ pub(crate) async fn fetch_claim_refusal(
     claim_refusal(status.await.ok()?.record(), epoch)
 }
 
-/// One status shows effect, scope and epoch at the same position, so no claim can come between them.
+/// Returns the refusal that a claim of the effect would get now. Returns `None` if no stop or new epoch prevents the
+/// claim, or if the effect is not waiting for a claim.
+///
+/// One status shows the effect, its scope and the epoch at the same position of the journal. So no claim can have
+/// happened between reading one of them and reading another.
 pub(super) fn claim_refusal(status: &StatusV1, epoch: AutonomyEpoch) -> Option<Refusal> {
     match status.scope {
         _ if status.effect != EffectState::Outstanding => None,
@@ -40,7 +48,8 @@ pub(super) fn claim_refusal(status: &StatusV1, epoch: AutonomyEpoch) -> Option<R
 }
 
 impl Client {
-    /// A sentence that names the stops in force, unproven. `None` if no node shows a stop.
+    /// Returns a sentence that names the stops in force, as the nodes report them. Returns `None` if no node shows a
+    /// stop.
     pub async fn describe_stops(&self) -> Option<String> {
         let status = node_status::of_nodes(&self.with_deadline(STOPS_TIMEOUT)).await.ok()?;
         let mut stops = Vec::from_iter(status.stops.iter().map(|it| escape::line(it)));

@@ -1,7 +1,8 @@
-//! The votes on an intent, and what its decision still needs.
+//! Describes the verifiers' votes on an intent, and what its decision still needs, for `redlatch intent show`.
 //!
-//! The votes of a decision come from its leaf. Findings are shown with them only if they match the digest in the vote.
-//! Everything else was reported by a node and is not proven.
+//! Once an intent is decided, its votes are read from the decision's leaf. A vote's *findings* are what the verifier's
+//! evaluators have said. The leaf has only their digest, so a node supplies the findings, and they are shown only if
+//! they match that digest. Everything else is what a node reports, and is not verified.
 
 use redlatch_ballot::missing::MissingApprovals;
 use redlatch_ballot::tally::Floors;
@@ -13,6 +14,7 @@ use crate::answer::{Advice, Finding, Vote};
 
 /// State of a vote that neither a node nor the decision mentions.
 const ABSENT: &str = "absent";
+/// State of a vote that was revealed after its seal. Every vote in a decision has this state.
 const OPENED: &str = "opened";
 
 /// The votes in a journaled decision, and the state of the verifiers that are not in it.
@@ -91,7 +93,8 @@ pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<Finding>
     reported.iter().map(finding).collect()
 }
 
-/// What the quorum's decision still needs, in a few words each. Empty if no node reports a ballot.
+/// Says what the quorum's decision still needs: first the count of approvals so far, then a phrase for each verifier
+/// that does not approve. Empty if no node reports a ballot.
 pub(super) fn missing(floors: Option<Floors>, votes: &[Vote]) -> Vec<String> {
     let not_approving = votes.iter().filter(|it| !approves(it));
     let not_approving = not_approving.map(|it| format!("{} {}", it.verifier, reason(it)));
@@ -121,9 +124,9 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
 /// Offline verifiers that could still complete the quorum. Empty if rejections already rule it out.
 pub(super) fn needed_back(floors: Option<Floors>, votes: &[Vote]) -> Vec<&str> {
     let rejections = votes.iter().filter(|it| it.verdict.is_some() && !approves(it));
-    let open = votes.len().saturating_sub(rejections.count()) as u64;
-    let enough = floors.is_some_and(|floors| open >= floors.threshold);
-    if !enough {
+    let possible_approvals = votes.len().saturating_sub(rejections.count()) as u64;
+    let is_quorum_possible = floors.is_some_and(|floors| possible_approvals >= floors.threshold);
+    if !is_quorum_possible {
         return Vec::new();
     }
     let offline = votes.iter().filter(|it| matches!(it.state.as_str(), "silent" | "not_ready"));

@@ -1,4 +1,8 @@
 //! Follows one intent in the journal: frozen, authorized (decided), prepared, committed, and then its effect.
+//!
+//! A command that waits for an intent, such as `land` or `approve`, uses a `Watch`. It reads the leaves from the
+//! intent's freeze on, and reports each step to the user. While no leaf arrives, it asks the nodes for the *progress*
+//! of the decision, so that it can give up early if the intent will not commit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,18 +48,18 @@ pub(crate) enum CommitWait {
     Ended(Failure),
     /// The nodes say that this intent will not commit.
     Rejected(Cause),
-    /// The wait has ended, or the intent has expired. Contains what was in the way last, if anything.
+    /// The wait has ended, or the intent has expired. Contains the last known obstacle, if there was any.
     TimedOut(Option<Cause>),
 }
 
-/// How an intent took effect.
+/// How an intent took effect. Each variant has the position of the leaf that shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Completion {
     /// The commit marker is written. Its executor carries out the effect.
     Committed(u64),
     /// The change to the organism is in force.
     InForce(u64),
-    /// The review has the approval. The landing queue does the rest.
+    /// The journal has recorded a person's approval of a review. The landing queue does the rest.
     Approved(u64),
 }
 
@@ -97,7 +101,7 @@ pub(crate) struct Watch<'a> {
     /// State time at which the intent or its decision expires.
     expires_at: u64,
     leaves: Tail,
-    /// How long a ballot may take, if the leader has said that it needs more than the usual time.
+    /// How long the ballot may take, if the leader has said that it needs more than the usual time. Otherwise zero.
     ballot_time: Duration,
     progress_lines: ProgressLines,
     pub(crate) objections: Objections,
@@ -139,7 +143,7 @@ impl<'a> Watch<'a> {
         &self.record
     }
 
-    /// How long a ballot may take, if that is more than usual.
+    /// How long the ballot may take, if that is more than usual. Otherwise zero.
     pub(crate) fn ballot_time(&self) -> Duration {
         self.ballot_time
     }
@@ -149,7 +153,7 @@ impl<'a> Watch<'a> {
         self.record.required_authority_variant == AuthorityVariant::Human
     }
 
-    /// The earlier decline because of which persons decide.
+    /// If persons decide this intent because of an earlier decline, describes that decline.
     pub(crate) fn earlier_decline(&self) -> Option<String> {
         self.record.declined_optional.as_ref().map(ToString::to_string)
     }
@@ -169,7 +173,7 @@ impl<'a> Watch<'a> {
         self.now >= self.expires_at
     }
 
-    /// Reads leaves until the commit marker, the end of the decision, or the timeout.
+    /// Reads leaves until the intent commits, until it is clear that it will not commit, or until the time `until`.
     ///
     /// # Errors
     /// [`Failure`] if the journal cannot be read. The intent may still be open.
@@ -193,6 +197,7 @@ impl<'a> Watch<'a> {
                         return Ok(CommitWait::Ended(failure));
                     }
                 }
+                // No further leaf has arrived, so ask the nodes what the intent is waiting for.
                 None => {
                     cause = self.fetch_cause().await;
                     if let Some(cause) = cause.take_if(|it| it.prospect != Prospect::Waiting) {
@@ -217,7 +222,8 @@ impl<'a> Watch<'a> {
             CommitWait::TimedOut(_) if self.has_expired() => return Err(refused(Refusal::Expired)),
             CommitWait::TimedOut(cause) => return Err(not_in_time(self.intent, cause)),
         };
-        // Other changes take effect in the journal itself.
+        // An external effect is left to its executor. Any other change takes effect in the journal, with the leaf
+        // `Activated`.
         if self.record.action.is_external() {
             return Ok(Completion::Committed(commit_leaf.position));
         }
@@ -252,8 +258,10 @@ impl<'a> Watch<'a> {
         Err(not_in_time(self.intent, None))
     }
 
-    /// Asks the nodes what is in the intent's way, and reports what is new about the decision. Every success is read
-    /// from the journal, so a missing answer is no error.
+    /// Asks the nodes what keeps the intent from committing, and reports to the user what is new about the decision.
+    ///
+    /// Returns `None` if no obstacle is known, or if no node answers. A missing answer is no error, because success is
+    /// always read from the journal's leaves.
     pub(crate) async fn fetch_cause(&mut self) -> Option<Cause> {
         let client = self.client;
         let intent = &self.record;
@@ -270,8 +278,9 @@ impl<'a> Watch<'a> {
             floors: surroundings.as_ref().and_then(|it| it.floors(intent)),
             now: self.now,
         };
-        // Without the rules, an outage of verifiers looks like their rejection. The next answer tells them apart.
         let mut cause = observation.cause()?;
+        // Without the rules, an outage of verifiers looks like their rejection. So keep waiting: a later answer with
+        // the rules tells the two apart.
         if surroundings.is_none() {
             cause.prospect = Prospect::Waiting;
         }
@@ -295,7 +304,8 @@ impl<'a> Watch<'a> {
         Err(failure)
     }
 
-    /// Reads leaves until the gate reports the effect. Returns `None` after `wait`.
+    /// Reads leaves until the gate reports the effect. Returns the position of that report and the outcome, or `None`
+    /// if there is no report within `wait`.
     pub(crate) async fn outcome(&mut self, wait: Duration) -> Result<Option<(u64, OutcomeKind)>, Failure> {
         let until = Monotonic::now().plus(wait);
         while let Some((position, event)) = self.next_event(until).await? {
@@ -353,7 +363,7 @@ impl<'a> Watch<'a> {
                 self.report(position, Step::Declined(decline));
             }
             Event::Declined(intent, person, reason) if *intent == self.intent => {
-                // The failure itself has the last decline.
+                // The failure's own text names the last decline, so remove that decline from the objections.
                 self.objections.declines.pop();
                 return Err(declined(position, person, reason));
             }
@@ -362,7 +372,8 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// The next leaf that this version can read, or `None` if there is none until `until`.
+    /// Returns the position and the event of the next leaf, or `None` if no leaf arrives before `until`. Skips leaves
+    /// that this version cannot read.
     async fn next_event(&mut self, until: Monotonic) -> Result<Option<(u64, Event)>, Failure> {
         while let Some(leaf) = self.leaves.next(until).await? {
             if let Ok(event) = Event::from_canonical(&leaf.leaf) {
@@ -491,7 +502,8 @@ pub(crate) async fn withdraw(client: &Client, signer: &Signer, watch: &Watch<'_>
     let submitted = submitted.await;
     let resume = format!("continue with the same command, or with redlatch land … --intent {intent}");
     match submitted.map(|it| it.accepted()) {
-        // The journal has dropped an intent that has expired or was declined.
+        // `UnknownIntent` is a success too: the journal has already dropped the intent, because it expired or was
+        // declined.
         Ok(Ok(_) | Err(Refusal::UnknownIntent)) => Ok(()),
         Ok(Err(refusal)) => {
             let text = format!("indeterminate: intent {intent} could not be withdrawn: {refusal}");

@@ -1,4 +1,8 @@
-//! Lists the commits, trees and lines that a landing brings. The proposer tells the journal, and the gate lists them again.
+//! Lists the *contents* of a landing: the commits and trees that it *brings* (adds to the branch), the lines that it
+//! changes, and the owner rules that it touches.
+//!
+//! The proposer puts this list into the intent, so that the journal can recognise refused work and find the owners. The
+//! git gate does not trust the proposer, and lists the commits, trees and lines again to compare them.
 
 use std::collections::BTreeSet;
 
@@ -25,25 +29,30 @@ fn verifiers_can_compare(changed: &[String]) -> bool {
 }
 
 impl Git {
-    /// What `commit` brings that the history of `base` does not have. If this repository lacks `base`, all ancestors count.
+    /// Lists the tree of `commit`, and those of its ancestors that are not in the history of `base`. If this repository
+    /// lacks `base`, lists all ancestors.
+    ///
+    /// If the ancestors cannot all be listed, `ancestors_optional` is `None`.
     pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
         self.contents_above(commit, base.as_slice())
     }
 
-    /// Like [`Git::contents`], without the histories of several commits.
+    /// Like [`Git::contents`], but leaves out the histories of several bases.
     fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
         let (newest, is_cut) = self.newest_contents(commit, bases)?;
         Ok(ContentsV1 { ancestors_optional: newest.ancestors_optional.filter(|_| !is_cut), ..newest })
     }
 
-    /// Lists as many of the newest ancestors as fit. Also returns whether some are missing.
+    /// Lists the tree of `commit` and its newest ancestors outside the histories of `bases`, at most `ANCESTORS_MAX` of
+    /// them. The second result is true if the list lacks some ancestors.
     pub(crate) fn newest_contents(
         &self,
         commit: &ObjectId,
         bases: &[&ObjectId],
     ) -> Result<(ContentsV1, bool), GitError> {
         let name = commit.to_string();
-        // Two more: the commit itself, and one ancestor that shows whether the list is cut.
+        // Ask for two more than the limit: the commit itself, and one extra ancestor that shows whether the list is
+        // cut.
         let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
         let excluded = Vec::from_iter(bases.iter().map(|it| format!("^{it}")));
         let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
@@ -55,28 +64,33 @@ impl Git {
         let mut has_root = false;
         for line in listed.lines().filter(|it| !it.starts_with("commit ")) {
             let ids = Vec::from_iter(line.split_whitespace());
-            let [own, own_tree, parents @ ..] = &ids[..] else {
+            let [commit_id, tree_id, parents @ ..] = &ids[..] else {
                 return Err(GitError::Unreadable("rev-list"));
             };
             has_root |= parents.is_empty();
-            if *own == name {
-                tree = Some(id(own_tree)?);
+            if *commit_id == name {
+                tree = Some(id(tree_id)?);
             } else {
-                ancestors.extend([id(own)?, id(own_tree)?]);
+                ancestors.extend([id(commit_id)?, id(tree_id)?]);
             }
         }
         let tree = match tree {
             Some(tree) => tree,
+            // Git has not listed the commit itself, because it is in the history of a base.
             None => id(&self.line(&["rev-parse", "--verify", &format!("{name}^{{tree}}")])?)?,
         };
-        // A shallow clone shows its oldest commits without their parents.
+        // A shallow clone shows its oldest commits without their parents. So there, a root commit may hide more
+        // ancestors.
         let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || (has_root && self.is_shallow());
         ancestors.truncate(2 * ContentsV1::ANCESTORS_MAX);
         Ok((ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }, is_cut))
     }
 
-    /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too,
-    /// apart from the history of its `parent`, which has landed under other ids.
+    /// Like [`Git::contents`], for a commit that is a rebase of `original`. The list also includes `original` and the
+    /// commits and trees that it brings.
+    ///
+    /// `parent` is a commit on which `original` was built, and whose change has already landed under other ids. Its
+    /// history is left out.
     pub(crate) fn rebased_contents(
         &self,
         commit: &ObjectId,
@@ -84,13 +98,15 @@ impl Git {
         base: Option<&ObjectId>,
         parent: Option<&ObjectId>,
     ) -> Result<ContentsV1, GitError> {
-        let own = self.contents(commit, base)?;
-        let first = self.contents_above(original, &Vec::from_iter(base.into_iter().chain(parent)))?;
+        let of_rebased = self.contents(commit, base)?;
+        let of_original = self.contents_above(original, &Vec::from_iter(base.into_iter().chain(parent)))?;
         let original = Bytes(original.bytes().to_vec());
-        let lists = own.ancestors_optional.zip(first.ancestors_optional);
-        let all = lists.map(|(own, earlier)| [own, earlier, vec![original.clone(), first.tree]].concat());
+        let lists = of_rebased.ancestors_optional.zip(of_original.ancestors_optional);
+        let all = lists.map(|(rebased_ids, original_ids)| {
+            [rebased_ids, original_ids, vec![original.clone(), of_original.tree]].concat()
+        });
         Ok(ContentsV1 {
-            tree: own.tree,
+            tree: of_rebased.tree,
             ancestors_optional: all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX),
             rebased_from_optional: Some(original),
         })
@@ -101,13 +117,16 @@ impl Git {
         if old.0.is_empty() {
             return Ok(None);
         }
-        // Each call of git blocks, so the future never waits.
+        // Each call of git blocks, so the future is ready at its first poll, and `now_or_never` gets its result.
         let listed = changed_lines::between(self, old, new).now_or_never().ok_or(GitError::Unreadable("diff-tree"))?;
         listed.map_err(|stderr| GitError::Failed { command: "diff-tree".to_owned(), stderr })
     }
 
-    /// Adds the rules about owners that the change from `base` to `new` touches. A moved file changes both of its paths.
-    /// Without a base, or if verifiers could not check it, there is no list. The landing then needs all owners.
+    /// Adds to `contents` the list of owner rules that the change from `base` to `new` touches. A moved file counts
+    /// with both of its paths.
+    ///
+    /// Adds no list if `base` is empty, or if the change is too large for verifiers to check. The landing then needs
+    /// the approval of all owners of paths.
     pub(crate) fn list_owned(
         &self,
         contents: ContentsV1,

@@ -1,4 +1,7 @@
-//! A block, as people write it for `redlatch block ratify`.
+//! Builds the proposals of `redlatch block ratify` and `redlatch block archive` from what the user has typed.
+//!
+//! Ratifying a block adds it to the constitution, or replaces the block of the same name. Archiving a block removes its
+//! paths and checks.
 
 use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::Name;
@@ -19,13 +22,14 @@ pub struct Block {
     pub repository: Option<Name>,
     /// Name of the block.
     pub name: Name,
-    /// The branch whose receipts are listed.
+    /// The branch for which the journal keeps the last receipts of the block's checks.
     pub branch: String,
     /// Patterns of its files and folders.
     pub paths: Vec<String>,
     /// Its checks. Each gets the block's repository, and the name `BLOCK/NAME`.
     pub checks: Vec<Check>,
-    /// Sorts the cases that touch the block. `None` keeps its risk.
+    /// The risk class under which a landing that touches the block counts in a track record. `None` keeps the block's
+    /// current risk class.
     pub risk: Option<RiskClass>,
 }
 
@@ -40,13 +44,14 @@ impl Block {
             .texts("checks", self.checks.iter().map(|it| serde_json::json!(it)))
     }
 
+    /// Builds the action that adds this block, or replaces the block of the same name.
     pub(super) fn ratification(&self, in_force: &InForce, reporter: &Reporter) -> Result<ActionPayload, Failure> {
         if let Some(flaw) = ref_name_flaw(&self.branch) {
             return Err(Failure::usage(format!("--branch {flaw}")));
         }
         let paths = parse::patterns(&self.paths).map_err(|flaw| Failure::usage(format!("--path {flaw}")))?;
         let branch = GitRef {
-            repository: named(self.repository.as_ref(), in_force)?,
+            repository: gated_repository(self.repository.as_ref(), in_force)?,
             reference: text("--branch", &full_ref(&self.branch))?,
         };
         if in_force.constitution.checks_of(&branch).next().is_none() {
@@ -61,7 +66,8 @@ impl Block {
             };
             completed(check, in_force)
         });
-        let old = in_force.constitution.block(&branch.repository, &self.name);
+        let current_block = in_force.constitution.block(&branch.repository, &self.name);
+        // `with_next_versions` replaces the two versions of 0.
         let block = in_force.constitution.with_next_versions(BlockV1 {
             name: self.name.clone(),
             paths,
@@ -69,25 +75,28 @@ impl Block {
             branch,
             boundary_version: 0,
             contract_version: 0,
-            risk_optional: self.risk.or(old.and_then(|it| it.risk_optional)),
+            risk_optional: self.risk.or(current_block.and_then(|it| it.risk_optional)),
         });
-        checked(BlockPayload::Ratify(block), &self.name, in_force)
+        validated_action(BlockPayload::Ratify(block), &self.name, in_force)
     }
 }
 
+/// Builds the action that archives a block.
 pub(super) fn archival(repository: Option<&Name>, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
-    // A block can outlive the gate of its repository.
-    let repository = repository.cloned().map_or_else(|| named(None, in_force), Ok)?;
-    checked(BlockPayload::Archive(repository, name.clone()), name, in_force)
+    // A named repository is accepted even if it has no git gate, because a block can outlive that gate.
+    let repository = repository.cloned().map_or_else(|| gated_repository(None, in_force), Ok)?;
+    validated_action(BlockPayload::Archive(repository, name.clone()), name, in_force)
 }
 
-fn named(repository: Option<&Name>, in_force: &InForce) -> Result<Name, Failure> {
+/// Returns the named repository if it has a git gate. Without a name, returns the only repository that has one.
+fn gated_repository(repository: Option<&Name>, in_force: &InForce) -> Result<Name, Failure> {
     let name = in_force.named_repository(repository.map_or("", Name::as_str))?;
     Name::new(&name).map_err(|fault| Failure::usage(fault.to_string()))
 }
 
-/// Refuses a change that the journal would refuse without naming the reason.
-fn checked(change: BlockPayload, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
+/// Returns the change as an action, or says why the change is invalid. The journal would also refuse an invalid change,
+/// but would not name the reason.
+fn validated_action(change: BlockPayload, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
     let next = in_force.constitution.after_block_change(&change).map_err(|fault| fault.to_string());
     next.and_then(|it| check_usable(&it, in_force)).map_err(|fault| {
         Failure::usage(format!("block {name}: {fault}")).hint("redlatch block list shows the blocks")

@@ -1,4 +1,8 @@
-//! Proposes the builds that nodes, verifiers and other services should run.
+//! Proposes the builds that nodes, verifiers and other services should run, for `redlatch propose builds`.
+//!
+//! A *build* is an executable, identified by its SHA-256. The roster has a list of builds for each of three *roles*:
+//! nodes, verifiers and services. An empty list allows every build. Otherwise an unlisted build raises an alarm or is
+//! refused, depending on the boot policy.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -27,9 +31,10 @@ pub struct Builds {
     pub verifiers: Vec<Build>,
     /// The builds to add for gates, effectors, runners and brains.
     pub services: Vec<Build>,
-    /// Whether they replace the earlier builds of their role.
+    /// Whether these builds replace the listed builds of their role. Otherwise they are added to the list.
     pub only: bool,
-    /// Whether they come from a release. Without `only`, a first list then also gets the running builds.
+    /// Whether these builds come from a release. If so, and `only` is off, the first list for nodes or verifiers also
+    /// gets the builds that they are running.
     pub is_release: bool,
 }
 
@@ -38,9 +43,9 @@ pub struct Builds {
 pub enum Build {
     /// The SHA-256 of an executable.
     Known(Digest),
-    /// An executable.
+    /// The path of an executable, whose SHA-256 is still to be computed.
     Executable(PathBuf),
-    /// Removes the list.
+    /// Removes the role's list, so that every build is allowed.
     Any,
 }
 
@@ -76,7 +81,7 @@ impl Builds {
     }
 
     pub(super) fn content(&self) -> Content {
-        // The proposal itself reports an unreadable file.
+        // The error for an unreadable file is ignored here, because `change` reports it later.
         let word = |build: &Build| build.digest().map_or_else(|_| format!("{build:?}"), |digest| digest.to_string());
         Content::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
@@ -86,7 +91,7 @@ impl Builds {
             .text("only", self.only)
     }
 
-    /// The change of the roster.
+    /// Builds the action that changes the roster's lists.
     pub(super) async fn change(&self, client: &Client, rules: &InForce) -> Result<ActionPayload, Failure> {
         let mut builds = self.clone();
         let listed = &rules.roster.builds;
@@ -103,19 +108,22 @@ impl Builds {
         builds.allowed_by(rules)?.payload(listed)
     }
 
-    /// Adds the running builds of each role that has no list, because they were allowed so far. Returns notices.
+    /// Adds the builds that nodes and verifiers are running, if their role has no list yet. Returns notices for the
+    /// user.
+    ///
+    /// Without a list these builds are allowed, and the first list should not take that away.
     fn add_running(&mut self, listed: &BuildsV1, parties: &[PartyBuild]) -> Vec<String> {
         let mut notices = Vec::new();
         for PartyBuild { party, build_id, .. } in parties {
-            let named = match party.split_once('/') {
+            let builds_of_role = match party.split_once('/') {
                 Some(("node", _)) if listed.nodes.is_empty() => &mut self.nodes,
                 Some(("verifier", _)) if listed.verifiers.is_empty() => &mut self.verifiers,
                 _ => continue,
             };
             match build_id.parse().map(Build::Known) {
-                Ok(build) if named.contains(&build) => {}
+                Ok(build) if builds_of_role.contains(&build) => {}
                 Ok(build) => {
-                    named.push(build);
+                    builds_of_role.push(build);
                     notices.push(format!("also listing {build_id}, which {party} runs; it is not in the release"));
                 }
                 Err(_) => notices.push(format!("{party} does not report its build, which may become unlisted")),
@@ -124,7 +132,9 @@ impl Builds {
         notices
     }
 
-    /// Leaves out the services if their list cannot begin yet. Returns a notice about a first list.
+    /// Drops the builds of services from this change if it is too early to list them.
+    ///
+    /// Returns a notice if it drops them, or if their first list will raise alarms.
     fn defer_services(&mut self, rules: &InForce) -> Option<&'static str> {
         if rules.feature_level < SERVICE_BUILDS_LEVEL {
             self.services.clear();
@@ -142,7 +152,9 @@ impl Builds {
         }
     }
 
-    /// Refuses a list that the feature level lacks, and `any` where the boot policy needs the list.
+    /// Returns `self` if the rules allow this change. Refuses builds of services below the feature level that they
+    /// need.
+    /// Also refuses `any` if the boot policy allows only listed builds.
     fn allowed_by(&self, rules: &InForce) -> Result<&Builds, Failure> {
         if !self.services.is_empty() && rules.feature_level < SERVICE_BUILDS_LEVEL {
             return Err(Failure::usage(format!(
@@ -175,6 +187,8 @@ impl Builds {
         Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Builds(next))))
     }
 
+    /// Returns one role's list after this change. `listed` is its list in the roster, and `named` what the user has
+    /// asked for.
     fn next_list(&self, listed: &[Digest], named: &[Build]) -> Result<Vec<Digest>, Failure> {
         if named == [Build::Any] {
             return Ok(Vec::new());

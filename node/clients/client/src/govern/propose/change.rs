@@ -1,4 +1,6 @@
-//! What a client can propose.
+//! The changes that a caller can pass to `Client::propose`, as a user describes them.
+//!
+//! The parent module turns a `Change` into an action for the journal, using the rules in force.
 
 use std::path::PathBuf;
 
@@ -17,7 +19,9 @@ use super::subject::Subject;
 use super::verifiers::Replace;
 use crate::client::request::Content;
 
-/// A change to the organism, or an external effect. Files count with their content.
+/// A change to the organism, or an external effect.
+///
+/// If a change names a file, the proposal depends on the file's content, and not on its path.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a box would change a released variant")]
@@ -33,17 +37,19 @@ pub enum Change {
     },
     /// Give a first grant, or raise an existing grant by one tier.
     PromoteGrant(Box<Promotion>),
-    /// Give a grant a new budget and a new end.
+    /// Give a grant a new budget and a new expiry time.
     RenewGrant(Renewal),
-    /// Raise grants again that a reset has lowered.
+    /// Give grants back the tier that they lost in a reset.
     RestoreGrants(Restoration),
     /// Lower a grant to this tier.
     DemoteGrant(GrantId, Tier),
     /// Revoke a grant.
     RevokeGrant(GrantId),
-    /// Like [`Change::DemoteGrant`], for the first digits of a grant's id, or for the subject that has only this grant.
+    /// Like [`Change::DemoteGrant`], but names the grant by the first digits of its id, or by a subject that has only
+    /// this grant.
     DemoteNamedGrant(String, Tier),
-    /// Like [`Change::RevokeGrant`], for the first digits of a grant's id, or for the subject that has only this grant.
+    /// Like [`Change::RevokeGrant`], but names the grant by the first digits of its id, or by a subject that has only
+    /// this grant.
     RevokeNamedGrant(String),
     /// Enrol a new subject.
     EnrolSubject(Subject),
@@ -61,7 +67,8 @@ pub enum Change {
     RevokeKey(HumanKeyId),
     /// Replace the constitution with this file, an edited answer of [`Client::constitution`](crate::Client::constitution).
     Constitution(PathBuf),
-    /// Add a named check to the constitution, or replace the one of its name. Without a command, remove it.
+    /// Add a check to the constitution, or replace the check of the same name. If the check has no command and no `ci`,
+    /// remove the check of that name.
     Check(Check),
     /// Set or change the evidence rule.
     Evidence(Box<Evidence>),
@@ -69,7 +76,7 @@ pub enum Change {
     RemoveEvidence,
     /// Add a block, or replace the block of this name.
     RatifyBlock(Block),
-    /// Archive a block: its repository, unless there is only one, and its name.
+    /// Archive the block with this repository and this name. The repository may be `None` if the organism has only one.
     ArchiveBlock(Option<Name>, Name),
     /// Decide which refs of a repository are protected.
     Protect(Protection),
@@ -83,7 +90,7 @@ pub enum Change {
     Reset {
         /// What went wrong, and how it was repaired.
         cause: String,
-        /// Numbers of the grounds. Empty means all.
+        /// Numbers of the grounds (the stops) to end. An empty list means all grounds in force.
         grounds: Vec<u64>,
     },
     /// Record how a claimed effect or a rollback ended, if its executor does not know.
@@ -111,7 +118,8 @@ pub enum Change {
 pub struct Promotion {
     /// Subject that gets the grant. Not needed with `replaces`.
     pub subject: Option<SubjectId>,
-    /// An existing grant to raise by one tier: its id, or its subject if that has only one. Everything else in it stays.
+    /// An existing grant to raise by one tier, named by its id or by a subject that has only this grant. The raised
+    /// grant gets a new lifetime, and keeps its other terms.
     pub replaces: Option<String>,
     /// Role of the subject, for information only.
     pub role: Name,
@@ -127,11 +135,11 @@ pub struct Promotion {
     pub tier: Tier,
     /// How many actions may be committed under the grant.
     pub budget: u64,
-    /// How many of them on one day.
+    /// How many of these actions may be committed on one day.
     pub daily_budget: Option<u64>,
     /// How long the grant is valid, in seconds of state time.
     pub life: u64,
-    /// Why.
+    /// The files that justify the promotion.
     pub justification: Justification,
 }
 
@@ -151,7 +159,7 @@ pub struct Swap {
 }
 
 impl Change {
-    /// The feature of the admission level that the change needs.
+    /// If the change needs the feature level `ADMISSION_LEVEL`, returns the name of the feature for an error message.
     pub(super) fn later_feature(&self) -> Option<&'static str> {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
@@ -169,7 +177,7 @@ impl Change {
         }
     }
 
-    /// What the change asks for.
+    /// Describes the change as a command and its values. The digest of this description identifies a repeated request.
     pub fn content(&self) -> Content {
         let of = Content::of;
         match self {

@@ -1,4 +1,9 @@
 //! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
+//!
+//! This module fills in a check's defaults, validates the check, and converts it to and from its record, `CheckV1`.
+//!
+//! A check has three lists of paths: its defining paths (the field `paths`), its dependency paths and its test paths.
+//! The field `paths` also stores the check's *options* (test protection, tries, overlay), as marked entries at its end.
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
@@ -16,7 +21,7 @@ use crate::git::Git;
 use crate::in_force::InForce;
 use crate::services::attest::{check_passable, ci};
 
-/// How long a check may run, unless people say otherwise.
+/// The default time limit of a check, in seconds.
 pub const CHECK_SECONDS: u64 = 1_800;
 
 /// A check that landings must pass.
@@ -29,7 +34,7 @@ pub struct Check {
     pub name: String,
     /// The command.
     pub command: String,
-    /// Beginnings of the names of the branches. If empty, all branches.
+    /// Prefixes of the names of the branches that need this check. If the list is empty, all branches need it.
     #[serde(default)]
     pub refs: Vec<String>,
     /// How long the command may run, in seconds.
@@ -40,13 +45,13 @@ pub struct Check {
     /// `/protection=scripts` or `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// The command that installs the dependencies, with the network. Empty: none.
+    /// The command that installs the dependencies. It may use the network. Empty if the check has no setup.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
     /// The hosts that the command may reach, such as `example.org` or `example.org:8443`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
-    /// The hosts that the setup may reach, in place of the network.
+    /// If this list is not empty, the setup may reach only these hosts, and not the whole network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup_hosts: Vec<String>,
     /// Patterns of the files that the setup reads.
@@ -55,7 +60,8 @@ pub struct Check {
     /// Patterns of the files and folders of the tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_paths: Vec<String>,
-    /// Whether a proposal without test paths gets none. Otherwise it gets the usual ones, from feature level 10 on.
+    /// Whether an empty `test_paths` stays empty in a proposal. Otherwise it is filled with the default test paths,
+    /// from feature level 10 on.
     #[serde(skip)]
     pub no_test_paths: bool,
     /// Whether a landing may change or remove old tests without persons, if it still passes them.
@@ -64,14 +70,14 @@ pub struct Check {
     /// Whether the checkout has the content of Git LFS files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lfs: bool,
-    /// The result of the forge's CI that counts. The command must then be
+    /// Set if the forge's CI runs this check: names the CI result that counts. The command must then be
     /// `false # the CI of the forge runs this check`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ci: Option<Ci>,
 }
 
 impl Check {
-    /// A check of the constitution.
+    /// Converts a record of the constitution into the form that people write.
     pub fn of(check: &CheckV1) -> Check {
         let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
         let terms = &check.terms;
@@ -100,18 +106,18 @@ impl Check {
     /// # Errors
     /// A sentence that names the check and the invalid value.
     pub fn record(&self) -> Result<CheckV1, String> {
-        let about = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
-        let text = |it: &str| Text::new(it).map_err(|fault| about(&fault));
-        let all = ["refs/heads/".to_owned()];
-        let refs = if self.refs.is_empty() { &all } else { &self.refs[..] };
-        let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
-        let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| about(&fault));
-        let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| about(&fault)));
+        let with_check_name = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
+        let text = |it: &str| Text::new(it).map_err(|fault| with_check_name(&fault));
+        let all_branches = ["refs/heads/".to_owned()];
+        let refs = if self.refs.is_empty() { &all_branches } else { &self.refs[..] };
+        let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| with_check_name(&flaw));
+        let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| with_check_name(&fault));
+        let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| with_check_name(&fault)));
         let options = self.paths.iter().filter(|it| CheckOptions::is_entry(it));
         let check = CheckV1 {
-            repository: self.repository.parse().map_err(|fault| about(&fault))?,
-            name: self.name.parse().map_err(|fault| about(&fault))?,
-            ref_prefixes: parse::ref_prefixes(refs).map_err(|flaw| about(&flaw))?,
+            repository: self.repository.parse().map_err(|fault| with_check_name(&fault))?,
+            name: self.name.parse().map_err(|fault| with_check_name(&fault))?,
+            ref_prefixes: parse::ref_prefixes(refs).map_err(|flaw| with_check_name(&flaw))?,
             command: text(&self.command)?,
             time_limit_seconds: self.time_limit,
             runners: runners.collect::<Result<_, _>>()?,
@@ -124,15 +130,22 @@ impl Check {
                 needs_lfs: self.lfs,
                 hosts: hosts(&self.hosts)?,
                 setup_hosts: hosts(&self.setup_hosts)?,
-                ci_optional: self.ci.as_ref().map(Ci::record).transpose().map_err(|it| about(&it))?.map(Box::new),
+                ci_optional: self
+                    .ci
+                    .as_ref()
+                    .map(Ci::record)
+                    .transpose()
+                    .map_err(|it| with_check_name(&it))?
+                    .map(Box::new),
             },
         };
-        check.validate().map_err(|fault| about(&fault))?;
-        check_passable(&self.command).map_err(|it| about(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
+        check.validate().map_err(|fault| with_check_name(&fault))?;
+        check_passable(&self.command)
+            .map_err(|it| with_check_name(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
         Ok(check)
     }
 
-    /// How the check protects its tests, its tries, and its checkout.
+    /// The check's options: how it protects its tests, how many tries it gets, and whether it may run in an overlay.
     pub fn options(&self) -> CheckOptions {
         CheckOptions::among(self.paths.iter().map(String::as_str))
     }
@@ -148,7 +161,9 @@ impl Check {
         self.paths.iter().filter(|it| !CheckOptions::is_entry(it)).cloned().collect()
     }
 
-    /// Fills each empty list of paths with its defaults at a feature level.
+    /// Fills each empty list of paths with the defaults for this feature level.
+    ///
+    /// A check that the forge's CI runs always gets its default defining paths, in addition to the typed paths.
     #[must_use]
     pub fn with_defaults(mut self, feature_level: u64) -> Check {
         if self.patterns().is_empty() || self.ci.is_some() {
@@ -171,13 +186,16 @@ impl Check {
         self.ci.as_ref().map_or_else(|| defining_paths::of_commands(&self.command, &self.setup), Ci::paths)
     }
 
-    /// Says which defaults the typed paths drop, and which typed patterns and prefixes match nothing in the repository
-    /// `git` today. Call it before the defaults are filled in. The caller puts `warning: ` before each line.
+    /// Returns warnings about what the user has typed. They name the default defining paths that the typed paths leave
+    /// out, and the typed patterns and prefixes that match nothing in the repository `git` today.
+    ///
+    /// Call this before the defaults are filled in. The caller puts `warning: ` before each line.
     pub fn warnings(&self, git: &Git) -> Vec<String> {
         let unmatched = self.definition().warnings(git, ".");
         self.dropped_defaults().into_iter().chain(unmatched).collect()
     }
 
+    /// Returns a warning if the typed defining paths replace the defaults, and do not cover all of them.
     pub(super) fn dropped_defaults(&self) -> Option<String> {
         let typed = self.patterns();
         let dropped = defining_paths::dropped(self.usual_paths(), &typed);
@@ -190,7 +208,9 @@ impl Check {
         })
     }
 
-    /// The typed prefixes and patterns. A default is left out, because most defaults match nothing in one project.
+    /// Returns the typed prefixes and patterns, so that the caller can warn of those that match nothing.
+    ///
+    /// Default patterns are left out, because most of them match nothing in any one project.
     pub(super) fn definition(&self) -> Definition {
         let defaults =
             [self.usual_paths(), usual_test_paths(), super::dependency_paths::of_setup(&self.setup)].concat();
@@ -226,7 +246,9 @@ impl Check {
     }
 }
 
-/// The next constitution, with this check in place of the one of its name. Without a command, it only removes that one.
+/// Returns the next constitution, in which `check` is added or replaces the check of the same name.
+///
+/// If `check` has no command and no `ci`, the check of that name is removed instead.
 pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
     let check = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
     let mut next = ConstitutionV1 {
@@ -258,11 +280,13 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
     }
     let mut options = check.options();
     if options.protection == TestProtection::Paths && check.ci.is_none() && in_force.feature_level >= TEAM_LEVEL {
-        // A check that is proposed again must not lose its report by an oversight.
-        let mut all = in_force.constitution.all_checks();
-        let old = all.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
+        // `Paths` is the value if the user has chosen no protection. Raise it to `Scripts`, or keep the higher
+        // protection of the check in force, so that proposing a check again does not drop `Report` by an oversight.
+        let mut checks_in_force = in_force.constitution.all_checks();
+        let replaced =
+            checks_in_force.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
         options.protection =
-            old.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
+            replaced.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
         check = check.with_options(options);
     }
     check.with_defaults(in_force.feature_level).record().map_err(Failure::usage)
@@ -270,13 +294,14 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
 
 /// The enrolled runners of a repository.
 fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
-    let subjects =
+    let enrolled =
         in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
-    let own = subjects.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));
-    own.map(|it| it.subject_id.to_string()).collect()
+    let of_repository = enrolled.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));
+    of_repository.map(|it| it.subject_id.to_string()).collect()
 }
 
-/// Refuses a new check that could never pass, or that the journal would refuse without naming it.
+/// Fails if a new or changed check in `next` could never pass, or if the journal would refuse it. The journal's own
+/// refusal would not name the check.
 pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<(), String> {
     let is_new = |check: &&CheckV1| in_force.constitution.all_checks().all(|it| it != *check);
     for check in next.all_checks().filter(is_new) {

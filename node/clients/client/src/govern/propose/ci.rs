@@ -1,4 +1,6 @@
-//! The result of a forge's CI that counts for a check, as people write it.
+//! Names the CI result that decides a check, if a forge's CI runs the check in place of a command.
+//!
+//! `Ci` is the form that people write. This module converts it to and from the constitution's record, `ForgeCiV1`.
 
 use redlatch_types::records::{ForgeCiV1, Text};
 use serde::{Deserialize, Serialize};
@@ -43,7 +45,7 @@ impl Ci {
         record.map_err(str::to_owned)
     }
 
-    /// The defining paths that every proposal gets.
+    /// The defining paths that are always added to a check with this CI result: the folders of workflows and actions.
     pub(super) fn paths(&self) -> Vec<String> {
         let folders = self.record().map(|it| it.workflow_folders()).unwrap_or_default();
         folders.iter().chain(&[".github/actions"]).map(ToString::to_string).collect()

@@ -25,6 +25,7 @@ use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 
+/// The part of the constitution that an amendment may change.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Edited {
@@ -59,7 +60,8 @@ struct Edited {
     /// More relying parties.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     relying_parties: Vec<RelyingParty>,
-    /// Repositories in which persons approve a change, and not one commit.
+    /// Repositories in which persons approve a change rather than one exact commit, so that the approval still counts
+    /// after the branch has moved.
     #[serde(default)]
     change_approvals: Vec<String>,
     /// What a policy may decide alone, and which evidence it needs.
@@ -68,7 +70,7 @@ struct Edited {
     /// The named checks that landings must pass.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
-    /// Which refs are protected, for the repositories in which not all are.
+    /// Which refs are protected. In a repository without an entry, all refs are protected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     protections: Vec<Protection>,
     /// Which files the brain serves.
@@ -79,6 +81,7 @@ struct Edited {
     forges: Vec<ForgeRules>,
 }
 
+/// A policy clause, as people write it.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Clause {
@@ -107,7 +110,8 @@ struct RelyingParty {
 }
 
 impl Client {
-    /// The current constitution, as the file that a proposal of an amendment reads.
+    /// Returns the current constitution as the text of a file. Edit that file, and propose it to amend the
+    /// constitution.
     pub async fn constitution(&self) -> Result<String, Failure> {
         let client = &self.for_call().await?;
         let in_force = client.in_force().await?;
@@ -130,6 +134,7 @@ pub(super) fn edited(
         in_force.check_admission_level("a named check or a choice of protected refs")?;
     }
     for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
+        // Fails unless the repository has a git gate.
         in_force.named_repository(added.as_str())?;
     }
     check_new_rules(in_force, &next)?;
@@ -139,6 +144,7 @@ pub(super) fn edited(
     for scope in next.reserved_resources.iter().filter(|it| !current.reserved_resources.contains(it)) {
         in_force.check_admission_level("a reserved resource")?;
         let prefix = scope.ref_prefix.as_str();
+        // The resources of an effector that can be reserved are its calls, whose names begin with `CALLS`.
         let is_of_effector = in_force.effector_address(&scope.repository).is_some();
         let misses_calls = is_of_effector && !prefix.starts_with(CALLS);
         if prefix.starts_with("refs/") || prefix.contains('*') || misses_calls {
@@ -152,10 +158,10 @@ pub(super) fn edited(
         }
     }
     super::check::check_usable(&next, in_force).map_err(invalid)?;
-    // A definition that is already in force must not block another amendment.
-    let known = flaws(current);
+    // A new flaw is an error. A flaw that is already in force is only a warning, so that it blocks no other amendment.
+    let flaws_in_force = flaws(current);
     for flaw in flaws(&next) {
-        if !known.contains(&flaw) {
+        if !flaws_in_force.contains(&flaw) {
             return Err(invalid(flaw));
         }
         reporter.notice(format!("warning: {flaw}"));
@@ -163,15 +169,16 @@ pub(super) fn edited(
     Ok(next)
 }
 
-/// Says which prefixes and patterns of a constitution match nothing.
+/// Returns a sentence for each flaw of a constitution: a prefix or pattern that can never match, or another reason why
+/// a definition could not be proposed.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
     let mission_refs = &constitution.mission_refs;
     let clauses = Vec::from_iter(constitution.plain_clauses());
-    let known = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
-    let of_missions = parse::flaws(mission_refs, &[ActionClass::Land], known());
+    let known_scopes = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
+    let of_missions = parse::flaws(mission_refs, &[ActionClass::Land], known_scopes());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
     let of_clauses = clauses.iter().flat_map(|clause| {
-        let flaws = parse::flaws(&clause.resource_environment_scope, &clause.action_classes, known());
+        let flaws = parse::flaws(&clause.resource_environment_scope, &clause.action_classes, known_scopes());
         flaws.into_iter().map(|it| format!("clause {}: {it}", clause.clause_id))
     });
     let of_reserved = parse::flaws(&constitution.reserved_resources, &[], [].iter());
@@ -213,6 +220,7 @@ impl Edited {
         }
     }
 
+    /// Returns the successor of `current`, with the values of this file.
     fn apply(&self, current: &ConstitutionV1, now: u64) -> Result<ConstitutionV1, String> {
         let mut next = current.clone();
         next.constitution_epoch = current.constitution_epoch.next();
@@ -231,6 +239,7 @@ impl Edited {
         next.amendment_rules = texts(&self.amendment_rules)?;
         let clauses = self.policy_clauses.iter().map(Clause::read);
         next.policy_clauses = clauses.collect::<Result<_, _>>()?;
+        // The rules about owners are stored among the policy clauses, but the file does not show them. Put them back.
         next.set_owner_rules(&current.owner_rules());
         let relying_parties = self.relying_parties.iter().map(RelyingParty::read);
         next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
@@ -266,7 +275,7 @@ impl Clause {
         let scopes = self.resources.iter().map(|it| parse::scope(it));
         let runners = self.runners.iter().map(|it| public_key(it));
         Ok(PolicyClauseV1 {
-            clause_id: self.name.parse().map_err(|error| about(&self.name, &error))?,
+            clause_id: self.name.parse().map_err(|error| invalid_value(&self.name, &error))?,
             action_classes: read::<ActionClass>(&self.actions)?,
             risk_domains: read::<RiskClass>(&self.risks)?,
             resource_environment_scope: scopes.collect::<Result<Vec<ResourceScope>, _>>()?,
@@ -298,19 +307,19 @@ fn read<T: std::str::FromStr>(values: &[String]) -> Result<Vec<T>, String>
 where
     T::Err: std::fmt::Display,
 {
-    let one = |word: &String| word.parse().map_err(|error| about(word, &error));
-    values.iter().map(one).collect()
+    let parse_word = |word: &String| word.parse().map_err(|error| invalid_value(word, &error));
+    values.iter().map(parse_word).collect()
 }
 
 fn text(value: &str) -> Result<Text, String> {
-    Text::new(value).map_err(|error| about(value, &error))
+    Text::new(value).map_err(|error| invalid_value(value, &error))
 }
 
 fn texts(values: &[String]) -> Result<Vec<Text>, String> {
     values.iter().map(|it| text(it)).collect()
 }
 
-fn about(value: &str, error: &dyn std::fmt::Display) -> String {
+fn invalid_value(value: &str, error: &dyn std::fmt::Display) -> String {
     format!("{value:?}: {error}")
 }
 

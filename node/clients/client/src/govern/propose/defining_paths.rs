@@ -1,8 +1,11 @@
 //! The default defining paths of a check: the scripts that its commands name, and the settings of their programs.
 //!
-//! A manifest is listed if it can switch tests off, run a program or name a source of packages. Lock files and
-//! requirements files are not listed. From feature level 11 on, `redlatch-old-tests` reads what has changed in a manifest
-//! or a lock file.
+//! A proposed check gets these paths if the user names none. They are guessed from the words of the check's command and
+//! setup. No file is read.
+//!
+//! A package manifest, such as `Cargo.toml`, is a default path if it can switch tests off, run a program or name a
+//! source of packages. Lock files and requirements files are not default paths. From feature level 11 on,
+//! `redlatch-old-tests` reads what has changed in a manifest or a lock file.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +15,16 @@ use redlatch_types::records::{Text, path_matcher};
 
 use super::test_paths::usual_test_paths;
 
-/// Programs, and the files that define what they do. Each file counts in every folder.
+/// Pairs of programs and the settings files that define what these programs do. Blanks separate the names in each list.
+/// A file matches in every folder of the repository.
 const SETTINGS: [(&str, &str); 17] = [
     ("make gmake", "Makefile GNUmakefile *.mk"),
-    // An installer does not tell which of the test tools a script starts later.
+    // Installers such as pip get the settings of all these test tools, because a script may start any of them later.
     (
         "pytest py.test tox nox pip uv uvx poetry",
         "conftest.py *pytest.ini *pytest.toml pyproject.toml setup.cfg tox.ini tox.toml noxfile.py",
     ),
-    // Python imports the first at its start, and pytest loads the plugins that the second names.
+    // Python imports sitecustomize.py at its start, and pytest loads the plugins that entry_points.txt names.
     ("pytest py.test unittest tox nox pip uv uvx poetry", "sitecustomize.py entry_points.txt"),
     ("tox nox pip uv uvx poetry", "setup.py uv.toml poetry.toml .python-version"),
     ("npm npx pnpm yarn corepack", ".npmrc .yarnrc* .yarn/releases .yarn/plugins .pnpmfile.* pnpm-workspace.yaml"),
@@ -42,14 +46,14 @@ const SETTINGS: [(&str, &str); 17] = [
     ("bundle rake rspec", "Gemfile *.gemspec .bundle .rspec Rakefile"),
     ("bun", "package.json bunfig.toml .npmrc"),
 ];
-/// Where a setup installs. A commit could bring its own programs in these folders.
+/// The folders into which a setup installs. They are defining paths, because a commit could put its own programs there.
 const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];
 const SHELLS: &str = "sh bash dash zsh";
-/// Words before a script.
+/// Words that are usually followed by the path of a script.
 const INTERPRETERS: &str = "sh bash dash zsh . source python node run exec";
-/// Modules for which `python -m` would take a file of the commit, if it had one of that name.
+/// Python modules that a commit could replace: `python -m NAME` prefers a file or folder of that name in the checkout.
 const MODULES: &str = "pip venv pytest unittest tox nox";
-/// Options before a file of settings.
+/// Options that are usually followed by the path of a settings file.
 const FILE_OPTIONS: &str = "-c -f -s --config --config-file --file --settings";
 const SETTINGS_ENDINGS: &str = "ini toml cfg json xml yml yaml mk mak js cjs mjs ts mts";
 
@@ -65,14 +69,15 @@ pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
         settings.extend(INSTALLED.map(str::to_owned));
     }
     for word in words(command).chain(words(setup)) {
-        let known = SETTINGS.iter().filter(|(programs, _)| lists(programs, program(word)));
-        settings.extend(known.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
+        let rows_of_program = SETTINGS.iter().filter(|(programs, _)| has_word(programs, program(word)));
+        settings.extend(rows_of_program.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
     }
     let is_listed = matcher(&settings);
     let named = [command, setup].into_iter().flat_map(named_files);
     let mut named = BTreeSet::from_iter(named.filter(|it| !is_listed(it)));
     if settings.len() + named.len() > CHECK_LISTED_MAX {
-        // Fewer patterns must cover the same files. If they are still too many, the check is refused.
+        // There are too many patterns, so widen them: one for all shell scripts, and a file's folder in place of the
+        // file. If there are still too many, the check is refused later.
         let widen = |it: &String| match it.rsplit_once('/') {
             _ if ending(it) == "sh" => "**/*.sh".to_owned(),
             Some((folder, _)) if folder != "**" => folder.to_owned(),
@@ -84,58 +89,66 @@ pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
     Vec::from_iter(settings)
 }
 
-/// The defaults that the typed patterns do not cover in every folder.
+/// Returns the default patterns that the typed patterns do not cover. A default such as `**/Makefile` is covered only
+/// if a typed pattern matches it both in subfolders and at the top of the repository.
 pub(super) fn dropped(mut defaults: Vec<String>, typed: &[String]) -> Vec<String> {
     let is_covered = matcher(typed);
     defaults.retain(|it| !is_covered(it) || !is_covered(it.trim_start_matches("**/")));
     defaults
 }
 
+/// Returns a function that says whether a path matches any of these patterns.
 fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&str) -> bool> {
     let texts = patterns.into_iter().map(|it| Text::lossy(plain_pattern(it)));
     Box::new(path_matcher(&Vec::from_iter(texts)))
 }
 
-/// Patterns of the scripts and the files of settings that a command names. Operands such as `./tests` define nothing.
+/// Returns patterns for the scripts and the settings files that a command names. Other operands, such as `./tests`, are
+/// left out, because they do not define the check.
 fn named_files(command: &str) -> Vec<String> {
     let is_test = matcher(&usual_test_paths());
     let mut files = Vec::new();
-    for simple in command.split([';', '&', '|', '(', ')']) {
+    for simple_command in command.split([';', '&', '|', '(', ')']) {
         let mut previous = "";
+        // The first program of `SETTINGS` among the words so far.
         let mut tool = None;
-        for word in words(simple) {
-            if word.starts_with('-') && lists(SHELLS, program(previous)) {
+        for word in words(simple_command) {
+            // Skip a shell's options, so that the script in `bash -e ci/run` is seen to follow the shell.
+            if word.starts_with('-') && has_word(SHELLS, program(previous)) {
                 continue;
             }
 
             let name = word.rsplit('/').next().unwrap_or(word);
             let is_path = word.contains(['/', '.']) && !word.starts_with('-');
-            let is_interpreted = lists(INTERPRETERS, program(previous)) && !is_test(name);
+            let is_interpreted = has_word(INTERPRETERS, program(previous)) && !is_test(name);
+            // After a known tool, `cd`, `python` or `node`, a word such as `./tests` can be a mere operand.
             let is_local_program =
-                word.starts_with("./") && tool.is_none() && !lists("cd python node", program(previous));
+                word.starts_with("./") && tool.is_none() && !has_word("cd python node", program(previous));
             let is_started_by_path = previous.is_empty() && word.contains('/');
             let is_executed = is_path && (is_started_by_path || is_interpreted);
             let is_script = ending(word) == "sh" || is_local_program || is_executed;
             let is_makefile = tool == Some("make") && previous == "-f";
-            let is_settings = lists(FILE_OPTIONS, previous) && (lists(SETTINGS_ENDINGS, ending(word)) || is_makefile);
-            if previous == "-m" && lists(MODULES, word) {
+            let is_settings =
+                has_word(FILE_OPTIONS, previous) && (has_word(SETTINGS_ENDINGS, ending(word)) || is_makefile);
+            if previous == "-m" && has_word(MODULES, word) {
                 files.extend([word.to_owned(), format!("{word}.py")]);
             } else if is_script || is_settings {
-                // For a program of a virtual environment, the whole environment counts.
+                // For a program in a virtual environment, such as `.venv/bin/pytest`, list the whole environment.
                 let path = match word.split_once("/bin/") {
                     Some((folder, _)) if folder.contains("env") => folder,
                     _ => word,
                 };
                 files.push(path.to_owned());
             }
-            let is_tool = SETTINGS.iter().any(|(programs, _)| lists(programs, program(word)));
+            let is_tool = SETTINGS.iter().any(|(programs, _)| has_word(programs, program(word)));
             previous = word;
             if is_tool && tool.is_none() {
                 tool = Some(program(word));
             }
         }
     }
-    let changes_folder = words(command).any(|it| lists("cd pushd -C", it));
+    // If the command changes its folder, a relative path may start anywhere, so let it match in every folder.
+    let changes_folder = words(command).any(|it| has_word("cd pushd -C", it));
     let patterns = files.iter().map(|it| match plain_pattern(it) {
         path if changes_folder && !path.starts_with('/') => {
             format!("**/{}", path.trim_start_matches("../"))
@@ -147,7 +160,7 @@ fn named_files(command: &str) -> Vec<String> {
 
 fn words(command: &str) -> impl Iterator<Item = &str> {
     let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`".contains(it));
-    // An option is apart from its value. A variable's value, as in `PYTHONPATH=./src`, is no script.
+    // Drop an assignment such as `PYTHONPATH=./src`, whose value is no script. Split `--option=value` into two words.
     let words = words.filter(|it| it.starts_with('-') || !it.contains('='));
     words.flat_map(|it| it.split('=')).filter(|it| !it.is_empty())
 }
@@ -166,7 +179,7 @@ fn ending(path: &str) -> &str {
 }
 
 /// Whether `list`, whose words are separated by blanks, has this word.
-fn lists(list: &str, word: &str) -> bool {
+fn has_word(list: &str, word: &str) -> bool {
     list.split(' ').any(|it| it == word)
 }
 

@@ -1,8 +1,11 @@
 //! The default dependency paths of a check: the files that the programs of its setup read.
+//!
+//! A proposed check gets these paths if the user names none. They are guessed from the words of the setup command.
 
 use std::collections::BTreeSet;
 
-/// Programs, and the files that they read. Each file counts in every folder.
+/// Pairs of programs and the files that these programs read. Blanks separate the names in each list. A file matches in
+/// every folder of the repository.
 const READ_BY: [(&str, &str); 11] = [
     (
         "pip uv poetry",
@@ -23,26 +26,30 @@ const READ_BY: [(&str, &str); 11] = [
     ("mvn mvnw", "pom.xml .mvn mvnw"),
     ("gradle gradlew", "*.gradle *.gradle.kts gradle.* gradle gradlew buildSrc build-logic"),
 ];
-/// What an editable installation of Python reads besides: the description, the licence and the version.
+/// Further files that an editable installation (`pip install -e`) reads for the project's description, licence and
+/// version.
 const METADATA: &str = "README* LICEN* COPYING* NOTICE* AUTHORS* CHANGE* HISTORY* .gitignore */__init__.py src/*/__init__.py **/*version*.py **/__about__.py";
 
-/// The usual files that a setup reads. If it starts no known program, as a script or make does, those of all programs.
+/// Returns patterns of the files that this setup usually reads.
+///
+/// A setup that names no program of `READ_BY`, such as a script or `make`, could start any of them. It gets the files
+/// of all these programs.
 pub(super) fn of_setup(setup: &str) -> Vec<String> {
     let words = setup.split(|it: char| it.is_whitespace() || ";&|()'\"".contains(it));
     let words = Vec::from_iter(words.filter(|it| !it.is_empty()));
     // `.venv/bin/pip3` counts as `pip`.
-    let has = |name: &str| {
+    let mentions = |name: &str| {
         words.iter().filter_map(|word| word.rsplit('/').next()).any(|file| file.trim_end_matches('3') == name)
     };
-    let is_known = READ_BY.iter().any(|(programs, _)| programs.split(' ').any(has));
-    let may_start_any = !words.is_empty() && !is_known;
-    let used = READ_BY.iter().filter(|(programs, _)| may_start_any || programs.split(' ').any(has));
+    let names_known_program = READ_BY.iter().any(|(programs, _)| programs.split(' ').any(mentions));
+    let may_start_any = !words.is_empty() && !names_known_program;
+    let used = READ_BY.iter().filter(|(programs, _)| may_start_any || programs.split(' ').any(mentions));
     let mut paths = BTreeSet::from_iter(used.flat_map(|(_, files)| files.split(' ')).map(|it| format!("**/{it}")));
-    let installs_editable = (has("pip") && has("-e")) || has("uv") || has("poetry");
+    let installs_editable = (mentions("pip") && mentions("-e")) || mentions("uv") || mentions("poetry");
     if installs_editable {
         paths.extend(METADATA.split(' ').map(str::to_owned));
     }
-    if has("make") {
+    if mentions("make") {
         paths.insert("Makefile".to_owned());
     }
     let scripts = words.iter().filter(|it| it.ends_with(".sh") || (it.starts_with("./") && it.len() > 2));

@@ -1,4 +1,8 @@
-//! The evidence rule, as people write it for `redlatch propose evidence`.
+//! Builds the proposal of `redlatch propose evidence`, which sets, changes or removes the evidence rule.
+//!
+//! The rule says which track record an agent or a reviewer needs. A track record consists of *cases*: actions that
+//! persons have decided. Runners *measure* a subject by counting its cases and errors. A *spec* has the thresholds that
+//! the subjects of one *role* (agent or reviewer) must reach.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,47 +20,49 @@ use crate::evidence::lack_of_runners;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
-/// Changes to the rule in force, or to the default rule. An absent value stays as it is.
+/// Changes to the rule in force, or to the default rule if none is in force. A field that is `None` changes nothing.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
-    /// The runners that measure. If empty, a rule that lacks runners gets all enrolled ones.
+    /// The runners that measure. If this is empty, the rule keeps its runners. If those are too few for a measurement,
+    /// the rule gets all enrolled runners, up to its limit.
     pub runners: Vec<SubjectId>,
     /// The reviewers that are measured.
     pub reviewers: Option<Vec<SubjectId>>,
-    /// Whether they seal a verdict on each landing that persons decide.
+    /// Whether these reviewers seal a verdict on each landing that persons decide. Otherwise they get no cases.
     pub hide_verdicts: Option<bool>,
-    /// The numbers for one role.
+    /// Changes to the thresholds of agents or of reviewers.
     pub spec: Spec,
-    /// How many actions a grant allows after it has risen.
+    /// How many trial actions a grant allows at first, after it has been raised to A3 or above.
     pub canary: Option<u64>,
-    /// How long these must stand, in seconds.
+    /// How many seconds must pass without an error in these trial actions before the grant's whole budget applies.
     pub canary_wait: Option<u64>,
-    /// How long a higher mode waits, in seconds.
+    /// The shortest time from the proposal of a higher mode to its activation, in seconds.
     pub mode_delay: Option<u64>,
     /// Briefs of releases to add, or to replace by name.
     pub releases: Vec<PathBuf>,
     /// Releases to remove.
     pub dropped_releases: Vec<Name>,
-    /// The release that a higher mode needs, or that it needs none.
+    /// The release that must have passed its gates and its review before the mode can rise. `Some(None)` removes this
+    /// condition.
     pub mode_release: Option<Option<Name>>,
 }
 
-/// Changes to the numbers that agents or reviewers must reach.
+/// Changes to the thresholds that agents or reviewers must reach.
 #[derive(Clone, Debug, Default)]
 pub struct Spec {
-    /// Default: agents.
+    /// The role whose thresholds change. Default: agents.
     pub role: Option<CaseRole>,
-    /// Fewest cases.
+    /// The minimum number of cases.
     pub cases: Option<u64>,
-    /// Fewest approvals. For agents it follows `cases`.
+    /// The minimum number of approvals among the cases. For agents, it defaults to `cases` if that is set.
     pub approvals: Option<u64>,
-    /// Fewest cases of high risk.
+    /// The minimum number of cases that touch a block of high risk.
     pub high_risk: Option<u64>,
-    /// The limit for the upper bound, in parts per million.
+    /// The statistical upper bound of the error rate must be below this limit, in parts per million.
     pub error_bound_ppm: Option<u64>,
-    /// How long an effect must stand before it is a case, in seconds.
+    /// How long an effect must stay in place before it counts as a case, in seconds.
     pub reversal_window: Option<u64>,
-    /// How long a measurement counts, in seconds.
+    /// How long a measurement is valid, in seconds.
     pub valid_for: Option<u64>,
 }
 
@@ -101,9 +107,12 @@ impl Evidence {
         Ok(ActionPayload::EvidenceChange(Some(Box::new(rule))))
     }
 
+    /// Applies these changes, and returns the validated rule. `releases` has the terms from the briefs in
+    /// `self.releases`.
     fn rule(&self, in_force: &InForce, releases: Vec<ReleaseTermsV1>) -> Result<EvidenceRuleV1, Failure> {
         let mut rule = in_force.evidence_rule().cloned().unwrap_or_else(|| EvidenceRuleV1::new(Vec::new()));
         let [runners, agents] = [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
+        // Drop the runners and reviewers that are not enrolled any more. A reviewer is enrolled as an agent.
         rule.runners.retain(|it| runners.contains(it));
         rule.reviewers.retain(|it| agents.contains(it));
         if !self.runners.is_empty() {
@@ -147,6 +156,7 @@ impl Spec {
     }
 }
 
+/// Builds the action that removes the evidence rule.
 pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
     if in_force.kernel.evidence_rule_required {
         let text = format!("refused: {}: the kernel requires the evidence rule", Refusal::KernelFloor.code());
@@ -164,7 +174,8 @@ fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
     subjects.map(|it| it.subject_id.clone()).collect()
 }
 
-/// Refuses a rule that the journal would refuse without naming the reason, or that hides the verdicts of no reviewer.
+/// Fails with a reason if the journal would refuse the rule, because the journal's own refusal names no reason.
+/// Also fails if the rule hides verdicts but lists no reviewer, or if it is in force already.
 fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
         Failure::usage(format!("invalid evidence rule: {fault}")).hint(match fault {
@@ -208,14 +219,15 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
         ));
     }
     for &role in CaseRole::ALL {
-        let old = in_force.evidence_rule().map(|it| it.spec(role));
+        let spec_in_force = in_force.evidence_rule().map(|it| it.spec(role));
         let spec = rule.spec(role);
-        if old == Some(spec) {
+        if spec_in_force == Some(spec) {
             continue;
         }
-        if old.is_some() {
+        if spec_in_force.is_some() {
             texts.push(format!("the cases of every {role} begin again, because their numbers change"));
         }
+        // Warn if a subject that has exactly the minimum counts, and no error, would still miss the error bound.
         let fewest = CaseCountsV1 {
             cases: spec.cases_min,
             approvals: spec.approvals_min,
@@ -228,8 +240,9 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
             let bound = percent(upper_bound_ppm(0, trials));
             texts.push(format!("a bound below {limit} needs {} approvals without an error; {trials} reach only {bound}: see --error-bound", trials + more));
         }
-        let alone = in_force.grants.iter().filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
-        texts.extend(alone.map(|(it, _)| {
+        let grants_to_act_alone =
+            in_force.grants.iter().filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
+        texts.extend(grants_to_act_alone.map(|(it, _)| {
             format!(
                 "{} keeps {} without cases: an early error demotes it, and it needs cases to be renewed or restored",
                 it.subject_id, it.max_tier

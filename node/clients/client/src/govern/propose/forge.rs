@@ -1,4 +1,7 @@
-//! Proposes who can land pull requests by a comment, and how many approvals they need on the forge.
+//! Builds the proposal of `redlatch propose forge`: who can ask for a landing by a comment on a pull request, and how
+//! many approvals a pull request needs on the forge.
+//!
+//! The rules map each *account* (a user of the forge, identified by a number) to the subject in whose name it asks.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +14,15 @@ use crate::client::request::Content;
 use crate::failure::{Failure, refused};
 use crate::in_force::InForce;
 
-/// Rules for the pull requests of a repository. In a proposal, what they do not name stays as it is.
+/// Rules for the pull requests of a repository. A proposal changes only the accounts and values that are given here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ForgeRules {
     /// The repository. In a proposal it may be empty if the organism has only one.
     pub repository: String,
-    /// Accounts as `ID=SUBJECT`. `ID=` removes one.
+    /// The mapping of accounts to subjects, each as `ID=SUBJECT`. `ID=` removes the account's mapping.
     pub accounts: Vec<String>,
-    /// The subject in whose name other accounts ask. If empty, they cannot ask.
+    /// The subject in whose name unmapped accounts ask for a landing. An empty string means that they cannot ask.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub others: Option<String>,
     /// How many approvals a pull request needs on the forge.
@@ -85,6 +88,7 @@ impl ForgeRules {
     }
 }
 
+/// Parses the name of a subject. Returns `None` for an empty name.
 fn subject(name: &str) -> Result<Option<SubjectId>, String> {
     if name.is_empty() {
         return Ok(None);
@@ -92,7 +96,8 @@ fn subject(name: &str) -> Result<Option<SubjectId>, String> {
     name.parse().map(Some).map_err(|fault| format!("subject {name:?}: {fault}"))
 }
 
-/// Refuses new rules that would have no effect.
+/// Fails if new or changed forge rules in `next` would have no effect: the feature level is too low, the repository has
+/// no relay, or a newly mapped subject may not act on the repository.
 pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Result<(), Failure> {
     let subjects = |rules: ForgeRulesV1| {
         let of_accounts = rules.accounts.into_iter().map(|(_, subject_id)| subject_id);
@@ -105,14 +110,15 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Resu
         } else if !in_force.relayed.contains(repository.as_str()) {
             return Err(Failure::usage(format!("{repository} has no relay")).hint("run redlatch gate connect first"));
         }
-        let able = in_force.subjects.iter().filter(|it| {
+        let may_act = in_force.subjects.iter().filter(|it| {
             matches!(it.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
                 && it.revoked_at_optional.is_none()
                 && it.scopes.contains(repository)
         });
-        let mut known = subjects(in_force.constitution.forge_rules_of(repository));
-        known.extend(able.map(|it| it.subject_id.clone()));
-        if let Some(unknown) = subjects(rules.clone()).iter().find(|it| !known.contains(it)) {
+        // A subject that the rules in force already map may stay, even if it cannot act any more.
+        let mut accepted_subjects = subjects(in_force.constitution.forge_rules_of(repository));
+        accepted_subjects.extend(may_act.map(|it| it.subject_id.clone()));
+        if let Some(unknown) = subjects(rules.clone()).iter().find(|it| !accepted_subjects.contains(it)) {
             return Err(Failure::usage(format!("{unknown} is no agent or person that may act on {repository}"))
                 .hint("redlatch governance lists the subjects and their scopes, and redlatch admit adds one"));
         }

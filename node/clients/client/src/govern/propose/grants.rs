@@ -1,4 +1,7 @@
-//! Finds a grant by its id or its subject, renews a grant, and restores grants after a reset.
+//! Builds the proposals that renew a grant or restore grants, and finds the grant that a user has named.
+//!
+//! A reset lowers the tiers of grants, and a *restoration* gives the lost tiers back. Each proposal of more autonomy
+//! carries two digests as its justification: one of a dataset, and one of a rollback plan.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,32 +19,32 @@ use crate::in_force::InForce;
 pub const BUDGET: u64 = 100;
 /// The default lifetime of a grant, in seconds.
 pub const LIFE_S: u64 = 30 * 86_400;
-/// Stands for the data, where a change needs no file.
+/// The text that is hashed in place of the dataset, if a change needs no file.
 pub(super) const MEASURED: &str = "No file: the journal has the evidence that this change needs.";
-/// Stands for the rollback plan, where a change needs no file.
+/// The text that is hashed in place of the rollback plan, if a change needs no file.
 pub(super) const WAY_BACK: &str = "Demote the grant, or propose the previous mode.";
 
 /// The files that justify more autonomy. Under an evidence rule they are optional, and prove nothing.
 #[derive(Clone, Debug, Default)]
 pub struct Justification {
-    /// File with the data that justifies it.
+    /// File with the data that justifies the change.
     pub dataset: Option<PathBuf>,
-    /// File that describes how to take it back.
+    /// File that describes how to take the change back.
     pub rollback_plan: Option<PathBuf>,
 }
 
-/// A new budget and a new end for a grant.
+/// A new budget and a new expiry time for a grant.
 #[derive(Clone, Debug)]
 pub struct Renewal {
-    /// Id of the grant, its first digits, or its subject if that has only one grant.
+    /// The grant: its id, the first digits of its id, or a subject that has only this grant.
     pub grant: String,
-    /// How many actions it may commit from now on.
+    /// How many actions may be committed under the grant from now on.
     pub budget: u64,
-    /// How many of them on one day. `None` keeps the limit, and 0 removes it.
+    /// How many of these actions may be committed on one day. `None` keeps the current limit, and 0 removes it.
     pub daily_budget: Option<u64>,
-    /// How long it is valid from now on, in seconds of state time.
+    /// How long the grant is valid from now on, in seconds of state time.
     pub life: u64,
-    /// Why.
+    /// The files that justify the renewal.
     pub justification: Justification,
 }
 
@@ -52,7 +55,8 @@ pub struct Restoration {
     pub grants: Vec<String>,
     /// No grant gets more than this tier.
     pub tier: Option<Tier>,
-    /// Why. Without a file, the restoration names the evidence on which the grants were given.
+    /// The files that justify the restoration. In place of a missing file, the restoration refers to the evidence on
+    /// which the grants were given.
     pub justification: Justification,
 }
 
@@ -61,7 +65,7 @@ impl Justification {
         content.files("dataset", &self.dataset).files("rollback_plan", &self.rollback_plan)
     }
 
-    /// The digests of the data and of the rollback plan.
+    /// Returns the digests of the dataset and of the rollback plan. Without an evidence rule, both files are required.
     pub(super) fn digests(&self, in_force: &InForce) -> Result<(Digest, Digest), Failure> {
         let rule = in_force.evidence_rule();
         Ok((
@@ -71,7 +75,8 @@ impl Justification {
     }
 }
 
-/// The digest of the file of an option, or else of its default text.
+/// Returns the digest of the file at `path`, or else of the text `default`. If both are `None`, fails with a message
+/// that asks for the command line option `option`.
 pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&str>) -> Result<Digest, Failure> {
     match (path, default) {
         (Some(path), _) => Ok(file::digest_file(path)?),
@@ -133,7 +138,8 @@ impl Restoration {
         })
     }
 
-    /// Those of the grants that a reset has lowered, with their new tier. There must be one.
+    /// Returns the grants among `grants` that get a lost tier back, each with its new tier. Fails if there is no such
+    /// grant. `name` is only for that error message.
     fn restored<'a>(
         &self,
         grants: impl Iterator<Item = &'a AutonomyGrantV1>,
@@ -152,8 +158,10 @@ impl Restoration {
     }
 }
 
-/// The digest of the promotion receipts of these grants, in their order. Each receipt binds the data and the rollback
-/// plan on which persons gave the grant. A grant of the founding has the receipt [`Digest::ZERO`].
+/// Returns one digest over the ids of these grants' promotion receipts, in the order of the grants.
+///
+/// A promotion receipt binds the dataset and the rollback plan on which persons gave the grant. For a grant that was
+/// given at the founding, the id is [`Digest::ZERO`].
 fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
     let receipt = |restored: &RestoredGrant| {
         let mut grants = in_force.grants.iter();
@@ -163,7 +171,8 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
     Digest::of(&Vec::from_iter(restored.iter().filter_map(receipt).flatten()))
 }
 
-/// The grant whose id starts with these digits, or the only grant of this subject.
+/// Returns the one grant that `name` identifies: `name` is the start of the grant's id, or a subject with only this
+/// grant.
 pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
     match named(in_force, name)?[..] {
         [grant] => Ok(grant),
@@ -174,31 +183,34 @@ pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a Autonomy
     }
 }
 
-/// The grant whose id starts with these digits, or the grants of this subject. There must be one.
+/// Returns the grant whose id starts with `name`, or all grants of the subject `name`. Fails if no grant matches.
 ///
 /// A name such as `cafe` can be both a subject and the start of an id. Then both meanings must give the same grants.
 fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV1>, Failure> {
     let grants = || in_force.grants.iter().map(|(it, _)| it);
     let of_subject = Vec::from_iter(grants().filter(|it| it.subject_id.as_str() == name));
-    let typed = name.parse::<ShortId>().ok();
-    let of_digits = Vec::from_iter(grants().filter(|it| typed.as_ref().is_some_and(|typed| typed.matches(&it.id()))));
-    if of_subject.is_empty() && of_digits.is_empty() {
+    let short_id = name.parse::<ShortId>().ok();
+    let of_id_prefix =
+        Vec::from_iter(grants().filter(|it| short_id.as_ref().is_some_and(|short_id| short_id.matches(&it.id()))));
+    if of_subject.is_empty() && of_id_prefix.is_empty() {
         let text = format!("no grant has the id or the subject {name}");
         return Err(Failure::usage(text).hint("redlatch governance lists the grants"));
     }
-    let Some(typed) = typed.filter(|_| !of_digits.is_empty()) else {
+    // If `name` is not the start of any grant's id, it can only mean the subject.
+    let Some(short_id) = short_id.filter(|_| !of_id_prefix.is_empty()) else {
         return Ok(of_subject);
     };
     let is_subject = !of_subject.is_empty() || in_force.subjects.iter().any(|it| it.subject_id.as_str() == name);
-    if is_subject && of_subject != of_digits && typed.whole::<GrantId>().is_none() {
-        let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_digits).map(described));
+    // A complete id always means the grant, even if a subject has that name.
+    if is_subject && of_subject != of_id_prefix && short_id.whole::<GrantId>().is_none() {
+        let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_id_prefix).map(described));
         let lines = String::from_iter(both.iter().map(|(id, about)| format!("\n  {id}  {about}")));
         return Err(Failure::usage(format!("{name} is a subject, and also the start of a grant's id:{lines}"))
             .hint("name the grant by its whole id"));
     }
     // Fails if the digits match several grants.
-    typed.select("grant", of_digits.iter().copied().map(described))?;
-    Ok(of_digits)
+    short_id.select("grant", of_id_prefix.iter().copied().map(described))?;
+    Ok(of_id_prefix)
 }
 
 /// The id of a grant, and a few words that tell it from other grants.

@@ -1,4 +1,7 @@
-//! Activates a mode. Under an evidence rule, a higher mode waits for its delay.
+//! Builds the proposal of `redlatch propose mode`, which activates a mode.
+//!
+//! An evidence rule can set a *delay*: a higher mode then begins no earlier than that long after its proposal, even if
+//! it is decided sooner.
 
 use std::path::PathBuf;
 
@@ -13,9 +16,11 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
-/// Added to a delay, because the state time of an idle journal is up to a minute behind at the freeze.
+/// A margin that is added to a delay. The state time of an idle journal is up to a minute behind, so it can jump by
+/// that much when the intent is frozen.
 const SLACK_MS: u64 = 2 * 60 * 1_000;
 
+/// Builds the action that activates `mode`. Its activation time is 0, and `delay` sets that time later if needed.
 pub(super) fn activation(
     mode: Mode,
     evidence: &[PathBuf],
@@ -44,7 +49,10 @@ pub(super) fn activation(
     }))
 }
 
-/// Lets a higher mode wait from state time `now` on. Returns for how many seconds.
+/// If `payload` activates a higher mode and the evidence rule has a delay, sets the activation time in `payload`,
+/// counted from the state time `now`.
+///
+/// Returns the wait in seconds, or 0 if there is no wait.
 pub(super) fn delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -> u64 {
     let seconds = in_force.evidence_rule().map_or(0, |it| it.mode_delay_seconds);
     match payload {
@@ -57,7 +65,8 @@ pub(super) fn delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -
     }
 }
 
-/// Says when a proposed mode would begin, and which delayed mode a change would void.
+/// Tells the user when a proposed mode would begin. Also warns if the proposed change would void another mode that is
+/// decided, but still waits for its delay.
 pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_force: &InForce) {
     if in_force.evidence_rule().is_none() || payload.class().is_external() {
         return;

@@ -1,7 +1,8 @@
 //! Chooses by a trial whether runners may give a check an overlay of the checkout in place of a copy.
 //!
-//! An overlay saves the time of the copy, but a command cannot rename a committed folder in it. So a check allows an overlay
-//! only after it has passed in one.
+//! A *trial* runs a check on the proposer's machine before the check is proposed. An overlay saves the time of copying
+//! the checkout, but a command cannot rename a committed folder in an overlay. So a check is allowed an overlay only if
+//! it has passed a trial in an overlay.
 
 use redlatch_journal::summary::TrialVerdict;
 use redlatch_types::limits::TEAM_LEVEL;
@@ -14,8 +15,10 @@ use crate::progress::Reporter;
 use crate::trial_result::Trial;
 
 impl Client {
-    /// Tries a check, and returns it with the checkout that suits it, for [`Client::propose_tried`]. The trial runs a second
-    /// time only if the default branch fails in an overlay.
+    /// Tries a check, and returns the check with its overlay option set, and the result of the trial. Both are meant
+    /// for [`Client::propose_tried`].
+    ///
+    /// The trial runs a second time, with a copy, only if the default branch fails the check in an overlay.
     ///
     /// # Errors
     /// [`Failure`] of the trial, if the check is not valid, or if no node answers.
@@ -31,18 +34,19 @@ impl Client {
             completed(Check { repository: repository.clone(), ..with_overlay(allows_overlay) }, &in_force)
         };
         let try_with = async |allows_overlay| trial(&record(allows_overlay)?).await;
-        let (allows_overlay, mut result) = if in_force.feature_level >= TEAM_LEVEL && check.ci.is_none() {
-            choose(try_with, self.reporter()).await?
-        } else {
-            (false, try_with(false).await?)
-        };
-        // On a machine without overlays, the tried check has allowed one, but has run with a copy.
+        let may_use_overlay = in_force.feature_level >= TEAM_LEVEL && check.ci.is_none();
+        let (allows_overlay, mut result) =
+            if may_use_overlay { choose(try_with, self.reporter()).await? } else { (false, try_with(false).await?) };
+        // Make the result name the check that is returned. On a machine that cannot mount an overlay, the two differ:
+        // the tried check allowed an overlay, but ran with a copy, so the returned check allows no overlay.
         result.check = record(allows_overlay)?.digest().to_string();
         Ok((with_overlay(allows_overlay), result))
     }
 }
 
-/// Returns whether the check allows an overlay, and the trial that has decided. `try_with` takes that permission.
+/// Returns whether the check should allow an overlay, and the result of the last trial.
+///
+/// `try_with` runs one trial. Its argument says whether that trial may use an overlay.
 async fn choose(
     try_with: impl AsyncFn(bool) -> Result<Trial, Failure>,
     reporter: &Reporter,

@@ -1,4 +1,8 @@
-//! Proposes who must approve the actions in a realm, on a resource or on a path.
+//! Builds the proposal of `redlatch propose owners`: who must approve the actions in a realm, on a resource or on a
+//! path.
+//!
+//! An owner *rule* names what is owned, the persons who own it, and how many of them must approve. A proposal sets or
+//! removes one rule, or imports all rules for paths from a CODEOWNERS file.
 
 mod codeowners;
 
@@ -19,7 +23,7 @@ use crate::progress::Reporter;
 
 use codeowners::Handles;
 
-/// Where GitHub looks for the file, in its order.
+/// Where GitHub looks for the CODEOWNERS file, in the order in which it looks.
 const LOCATIONS: [&str; 3] = [".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS"];
 /// GitHub ignores a larger file.
 const CODEOWNERS_BYTES_MAX: u64 = 3_000_000;
@@ -40,9 +44,10 @@ pub struct Ownership {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum OwnersEdit {
-    /// Replace all rules for paths with this CODEOWNERS file. Each text maps a name in it: `@team=anna,ben`.
+    /// Replace all rules for paths with this CODEOWNERS file. Each string maps an account or team in the file to
+    /// persons, as in `@team=anna,ben`.
     Import(PathBuf, Vec<String>),
-    /// Add a rule, or give it other persons.
+    /// Add a rule with these persons, or replace the owners of the existing rule.
     Set(Owned, Vec<SubjectId>),
     /// Remove a rule.
     Remove(Owned),
@@ -76,7 +81,7 @@ impl Ownership {
         }
     }
 
-    /// The next constitution, with these owners. Reports each rule that comes or goes.
+    /// The next constitution, with these owners. Tells the user of each rule that is added or removed.
     pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
         if in_force.feature_level < TEAM_LEVEL {
             return Err(refused(Refusal::FeatureLevel).hint("redlatch upgrade check shows the next step"));
@@ -94,8 +99,8 @@ impl Ownership {
             check_rule(rule, in_force)?;
             reporter.notice(format!("adds {rule}"));
         }
-        let without_spare = added.iter().filter(|it| it.owners.approvals == it.owners.persons.len() as u64);
-        for person in BTreeSet::from_iter(without_spare.flat_map(|it| &it.owners.persons)) {
+        let needing_every_owner = added.iter().filter(|it| it.owners.approvals == it.owners.persons.len() as u64);
+        for person in BTreeSet::from_iter(needing_every_owner.flat_map(|it| &it.owners.persons)) {
             reporter.notice(format!("warning: a rule needs {person}, who cannot approve their own requests"));
         }
         self.warn_of_unmatched(&added, reporter);
@@ -109,7 +114,9 @@ impl Ownership {
         Ok(next)
     }
 
-    /// The rules of all realms after this change. A changed rule keeps its place, because the order of paths counts.
+    /// Returns the rules of all realms after this change.
+    ///
+    /// A changed rule keeps its position in the list, because only the last matching rule applies to a file.
     fn edited(&self, in_force: &InForce, reporter: &Reporter) -> Result<Vec<OwnerRule>, Failure> {
         let realm = match (&self.realm, &in_force.gated_repositories()[..]) {
             (Some(named), _) => named.clone(),
@@ -152,26 +159,28 @@ impl Ownership {
         Ok(rules)
     }
 
-    /// Compares new patterns with the clone that has the file, or else with the current folder's clone.
+    /// Warns of each added pattern that matches no file in a local clone. That is the clone that contains the imported
+    /// CODEOWNERS file, or else the clone that contains the current folder.
     fn warn_of_unmatched(&self, added: &[&OwnerRule], reporter: &Reporter) {
         let folder = match &self.edit {
             OwnersEdit::Import(path, _) => path.parent().filter(|it| it.is_dir()),
             OwnersEdit::Set(Owned::Paths(_), _) => None,
+            // These edits add no pattern, so there is nothing to warn of.
             OwnersEdit::Set(..) | OwnersEdit::Remove(_) => return,
         };
         let git = Git::in_folder(folder.unwrap_or(Path::new(".")));
         let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", "HEAD"]) else { return };
         let files = String::from_utf8_lossy(&files);
         for &rule in added {
-            let alone = PathRules::new([rule.clone()]);
-            if files.split_terminator('\0').all(|it| alone.rule_of(it).is_none()) {
+            let only_this_rule = PathRules::new([rule.clone()]);
+            if files.split_terminator('\0').all(|it| only_this_rule.rule_of(it).is_none()) {
                 reporter.notice(format!("warning: {} matches no file of this clone today", rule.owned));
             }
         }
     }
 }
 
-/// The enrolled persons, without their further clients.
+/// The enrolled persons. A subject that is only an additional client of a person is left out.
 fn persons(in_force: &InForce) -> Vec<SubjectId> {
     let enrolled = in_force.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
     let persons = enrolled.filter(|it| it.actor_kind == ActorKind::Human && *it.person() == it.subject_id);
@@ -193,9 +202,9 @@ fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
         Owned::Resources(prefix) => check_prefix(prefix, realm, in_force).map_err(invalid)?,
         Owned::Realm | Owned::Paths(_) => {}
     }
-    let known = persons(in_force);
+    let enrolled_persons = persons(in_force);
     for person in &rule.owners.persons {
-        if !known.contains(person) {
+        if !enrolled_persons.contains(person) {
             return Err(invalid(format!("{person} is no enrolled person")).hint("redlatch governance lists them"));
         }
         if !in_force.answers_in(person.as_str(), realm.as_str()) {
@@ -206,8 +215,11 @@ fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A realm without an address may belong to a script with resources of any name, unless a grant or a rule shows that
-/// it is a repository.
+/// Fails if `prefix` cannot match any resource of `realm`.
+///
+/// The resources of an effector are calls and releases, and those of a repository are refs. A realm without the address
+/// of an effector counts as a repository only if a grant or a rule shows that it is one. Otherwise the realm may belong
+/// to a script, whose resources can have any name.
 fn check_prefix(prefix: &Text, realm: &Name, in_force: &InForce) -> Result<(), String> {
     let prefix = prefix.as_str();
     let has_checks = in_force.constitution.all_checks().any(|it| it.repository == *realm);

@@ -1,4 +1,8 @@
-//! Resource scopes, patterns, prefixes, durations and rates as people write them.
+//! Parses the values that people type in a proposal: durations, percentages, resource scopes, patterns of paths and
+//! prefixes of refs.
+//!
+//! A *resource scope* is a realm with a prefix of resource names, such as `demo:refs/heads/`. A *flaw* is a sentence
+//! that says why a pattern, a prefix or a scope can never match.
 
 use redlatch_link::prefix::Realms;
 use redlatch_link::spelling::{pattern_flaw, plain_pattern, ref_prefix_flaw};
@@ -20,8 +24,8 @@ pub fn duration(text: &str) -> Result<u64, String> {
 
 /// Seconds in the form that [`duration`] reads.
 pub fn duration_text(seconds: u64) -> String {
-    let whole = UNITS.into_iter().find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
-    let (unit, size) = whole.unwrap_or(('s', 1));
+    let largest_exact_unit = UNITS.into_iter().find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
+    let (unit, size) = largest_exact_unit.unwrap_or(('s', 1));
     format!("{}{unit}", seconds / size)
 }
 
@@ -29,7 +33,7 @@ pub fn duration_text(seconds: u64) -> String {
 pub fn percent(text: &str) -> Result<u64, String> {
     let number = text.strip_suffix('%').unwrap_or(text);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    // One percent is 10,000 ppm, so the digits with exactly four decimals are the result.
+    // One percent is 10,000 ppm, so pad the fraction to four digits and drop the point: 2.5 becomes 25000.
     let ppm = format!("{whole}{fraction:0<4}").parse().ok();
     ppm.filter(|_| !whole.is_empty() && fraction.len() <= 4)
         .ok_or_else(|| "write a percentage with at most four decimals, such as 2.5".to_owned())
@@ -54,7 +58,7 @@ pub(super) fn patterns(typed: &[String]) -> Result<Vec<Text>, String> {
     typed.iter().map(read).collect()
 }
 
-/// Parses short or full beginnings of the names of refs, and refuses one that can never match.
+/// Parses prefixes of refs, either short (`main`) or full (`refs/heads/main`). Refuses a prefix that can never match.
 pub(super) fn ref_prefixes(typed: &[String]) -> Result<Vec<Text>, String> {
     let read = |it: &String| match ref_prefix_flaw(it) {
         Some(flaw) => Err(flaw),
@@ -84,20 +88,22 @@ pub(crate) fn written(scope: &ResourceScope) -> String {
     format!("{}:{}", scope.repository, scope.ref_prefix)
 }
 
-/// Says which scopes for these actions match nothing. The `known` scopes tell which realms are repositories.
+/// Returns a flaw for each of `scopes` that can never match. `actions` are the action classes that the scopes are for.
+///
+/// `known` has further scopes. They are not checked, and only help to tell which realms are repositories.
 pub(super) fn flaws<'a>(
     scopes: &'a [ResourceScope],
     actions: &[ActionClass],
     known: impl Iterator<Item = &'a ResourceScope>,
 ) -> Vec<String> {
-    let own: Vec<String> = scopes.iter().map(written).collect();
+    let to_check: Vec<String> = scopes.iter().map(written).collect();
     let known: Vec<String> = known.map(written).collect();
-    let mut realms = Realms::of_rules(own.iter().chain(&known).map(String::as_str));
+    let mut realms = Realms::of_rules(to_check.iter().chain(&known).map(String::as_str));
     if actions == [ActionClass::Land] {
         // A scope that is only for landings must name a repository.
         realms = realms.with_repositories(scopes.iter().map(|it| it.repository.as_str()));
     }
-    own.iter().filter_map(|it| realms.flaw(it)).collect()
+    to_check.iter().filter_map(|it| realms.flaw(it)).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! Proposals about the refs of a repository: which are protected, and the adoption of a head.
+//! Builds two proposals about the refs of a repository.
+//!
+//! `redlatch propose protect` chooses which refs are protected. `redlatch propose adopt` accepts a ref that has moved
+//! without its git gate, so that the journal records the ref's present head.
 
 use std::path::PathBuf;
 
@@ -19,7 +22,7 @@ use crate::progress::Reporter;
 use crate::work::land::rebase::fetch;
 use crate::{escape, push};
 
-/// Most commits that an adoption lists in each direction.
+/// The user is shown at most this many commits that an adoption adds, and as many that it drops.
 const COMMITS_MAX: usize = 100;
 
 /// Which refs of a repository are protected.
@@ -89,16 +92,17 @@ impl Protection {
 pub struct Adoption {
     /// The ref. If empty, the default branch.
     pub reference: String,
-    /// The repository's name in grants. Not needed if the clone tells it.
+    /// The repository's name in grants. Not needed if it can be derived from the clone.
     pub repository: Option<Name>,
-    /// Path or URL of the gated repository. If empty, the configuration or the clone says it.
+    /// Path or URL of the gated repository. If empty, it is taken from the configuration or from the clone.
     pub repo: String,
-    /// A clone.
+    /// The folder of a local clone of the repository.
     pub source: PathBuf,
 }
 
 impl Adoption {
-    /// Reads the present head of the ref, and reports the commits that an adoption adds and drops.
+    /// Returns the move from the head that the journal has recorded to the ref's present head in the gated repository.
+    /// Tells the user which commits this move adds and drops.
     pub(super) async fn payload(&self, client: &Client) -> Result<LandPayload, Failure> {
         let (signer, in_force) = client.signer().await?;
         let git = Git::in_folder(&self.source);
@@ -113,10 +117,11 @@ impl Adoption {
             repository: remote.name,
             reference: Text::new(&reference).map_err(|it| Failure::usage(it.to_string()))?,
         };
-        let known = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
+        let recorded_head = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
         let head = push::remote_head(&git, &remote.address, &reference, format)?;
+        // An empty head means that the ref does not exist.
         let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
-        let Some(old) = known.filter(|it| *it != new) else {
+        let Some(old) = recorded_head.filter(|it| *it != new) else {
             let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
             return Err(Failure::usage(format!("the journal has no other head of {reference}"))
                 .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())));

@@ -30,7 +30,7 @@ impl ServedPaths {
         Content::of("propose brain").text("repository", &self.repository).texts("paths", &self.paths)
     }
 
-    /// Replaces the served paths of a constitution. A repository without paths gets no record.
+    /// Replaces the served paths of all repositories in `next` with `all`. A repository without paths gets no record.
     pub(super) fn replace(all: &[ServedPaths], next: &mut ConstitutionV1) -> Result<(), String> {
         let records = all.iter().filter(|it| !it.paths.is_empty());
         next.served_paths = parse::records(records, &next.served_paths, ServedPaths::of, ServedPaths::record)?;
@@ -50,20 +50,20 @@ impl ServedPaths {
     pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
         let current = &in_force.constitution;
         let mut all = Vec::from_iter(current.served_paths.iter().map(ServedPaths::of));
-        // Served paths can outlive the gate of their repository.
+        // A repository that already has served paths needs no git gate here, because its paths can outlive that gate.
         let repository = if all.iter().any(|it| it.repository == self.repository) {
             self.repository.clone()
         } else {
             in_force.named_repository(&self.repository)?
         };
-        let unchanged = format!("the brain serves exactly these paths of {repository} already");
+        let unchanged_message = format!("the brain serves exactly these paths of {repository} already");
         all.retain(|it| it.repository != repository);
         all.push(ServedPaths { repository, paths: self.paths.clone() });
         let mut next =
             ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
         ServedPaths::replace(&all, &mut next).map_err(Failure::usage)?;
         if next.served_paths == current.served_paths {
-            Err(Failure::usage(unchanged).hint("redlatch constitution lists them"))
+            Err(Failure::usage(unchanged_message).hint("redlatch constitution lists them"))
         } else {
             Ok(next)
         }

@@ -1,4 +1,4 @@
-//! A subject that is enrolled, or that gets a new key.
+//! Describes a subject for a proposal that enrols it, or that gives it a new key (a *rotation*).
 
 use redlatch_types::records::{ActorKind, ClientIdentityV1, Text};
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
@@ -14,9 +14,10 @@ pub struct Subject {
     pub key: PublicKey,
     /// Kind of subject. A rotation keeps the current kind.
     pub kind: ActorKind,
-    /// Realms in which the subject may act. A rotation without any keeps the current realms.
+    /// Realms in which the subject may act. If the list is empty, a rotation keeps the current realms.
     pub scopes: Vec<Name>,
-    /// The person who owns this client. Without it, a subject of kind `human` is a new person with a voice.
+    /// The person who owns this client. If this is `None`, a subject of kind `human` is a new person, whose approvals
+    /// count separately.
     pub person: Option<SubjectId>,
 }
 
@@ -30,8 +31,8 @@ impl Subject {
             .texts("person", &self.person)
     }
 
-    /// The subject's record. A subject that takes the place of `current` keeps its kind and its person, and also its
-    /// realms if no others are named.
+    /// Builds the subject's record. For a rotation, `current` is the record in force. The new record then keeps the
+    /// kind and the person of `current`, and also its realms if `scopes` is empty.
     pub fn record(&self, current: Option<&ClientIdentityV1>, now: u64) -> ClientIdentityV1 {
         let mut record = ClientIdentityV1 {
             subject_id: self.subject.clone(),

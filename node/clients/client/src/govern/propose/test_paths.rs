@@ -1,8 +1,9 @@
 //! The default test paths of a check.
 
-/// Where projects in Python, JavaScript, TypeScript, Rust, Go, Java, Ruby, C, C++, C# and PHP keep their tests. Patterns
-/// ignore letter case, so `*Test.java` is missing: it would match `Contest.java`. A folder `spec` can also hold a
-/// specification, so only its programs count.
+/// Where projects in Python, JavaScript, TypeScript, Rust, Go, Java, Ruby, C, C++, C# and PHP keep their tests.
+///
+/// `*Test.java` is left out on purpose: patterns ignore letter case, so it would match `Contest.java`. A folder `spec`
+/// can also hold a written specification, so only the source files in that folder are listed.
 const USUAL: [&str; 61] = [
     "**/test",
     "**/tests",

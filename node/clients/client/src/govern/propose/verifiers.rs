@@ -5,8 +5,11 @@
 //!                                └─▶ all four verifiers restart ─▶ key ceremony ─▶ four confirmations: the new key
 //! ```
 //!
-//! A client only proposes a new key. In every mode, persons decide on it. Then the verifiers create the key among
-//! themselves. Until it is confirmed there is no key, so the verifiers cannot decide anything.
+//! Two commands lead to a new key: `redlatch key dkg` (distributed key generation), and `redlatch key replace`, which
+//! also replaces the verifier in one of the roster's four *seats*.
+//!
+//! A client only proposes a new key. In every mode, persons decide on the proposal. Then the verifiers create the key
+//! among themselves. Until all four have confirmed it there is no key, so the verifiers cannot decide anything.
 
 use redlatch_types::records::RosterVerifier;
 use redlatch_types::{FailureDomain, PublicKey, VerifierId};
@@ -37,7 +40,7 @@ pub(super) fn replaced(mut verifiers: Vec<RosterVerifier>, replace: &Replace) ->
     })?;
     seat.vote_key = replace.vote_key;
     seat.witness_key = replace.witness_key;
-    // The admission names the old keys.
+    // Drop the seat's admission, because it was given for the old keys.
     seat.admission_optional = None;
     if let Some(name) = &replace.name {
         seat.verifier_id = name.clone();

@@ -1,4 +1,7 @@
 //! Warns a proposer of definitions that are valid, but probably do less than was meant.
+//!
+//! `Client::propose` calls this before it submits a proposal. A *definition* consists of the path patterns and ref
+//! prefixes that the user has typed for one rule, such as a check or a block.
 
 use redlatch_types::records::{ActionPayload, ConstitutionV1, GitRef, Text};
 
@@ -8,7 +11,8 @@ use crate::client::Client;
 use crate::client::unmatched::Definition;
 use crate::in_force::InForce;
 
-/// Reports dropped defaults, and what matches nothing today. `payload` was made from `change`.
+/// Warns of default defining paths that a check leaves out, of refs that lose their protection, and of patterns and
+/// prefixes that match nothing in the repository today. `payload` is the action that was built from `change`.
 pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) {
     let warn_and_define = |check: &Check| {
         if let Some(text) = check.dropped_defaults() {
@@ -24,16 +28,18 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
     let definitions = match (change, payload) {
         (Change::Check(check), _) if !check.command.is_empty() => vec![warn_and_define(check)],
         (Change::RatifyBlock(block), _) => {
-            let own = Definition {
+            let of_block = Definition {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
                 name: format!("block {}", block.name),
                 prefixes: vec![block.branch.clone()],
                 patterns: block.paths.clone(),
                 ignores_case: true,
             };
-            let checks =
-                block.checks.iter().map(|it| Definition { repository: own.repository.clone(), ..warn_and_define(it) });
-            checks.chain([own.clone()]).collect()
+            let checks = block
+                .checks
+                .iter()
+                .map(|it| Definition { repository: of_block.repository.clone(), ..warn_and_define(it) });
+            checks.chain([of_block.clone()]).collect()
         }
         (Change::PromoteGrant(it), _) if it.replaces.is_none() => {
             let scopes = it.resources.iter();
@@ -45,10 +51,13 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
     client.warn_of_unmatched(in_force, definitions);
 }
 
-/// A warning for each listed prefix that `next` no longer protects.
+/// Returns a warning for each prefix that `current` lists as protected, and that `next` does not protect.
 fn freed(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<String> {
-    let listed = current.protections.iter().flat_map(|all| {
-        all.ref_prefixes.iter().map(|it| GitRef { repository: all.repository.clone(), reference: it.clone() })
+    let listed = current.protections.iter().flat_map(|protection| {
+        protection
+            .ref_prefixes
+            .iter()
+            .map(|it| GitRef { repository: protection.repository.clone(), reference: it.clone() })
     });
     let warning = |GitRef { repository, reference }| {
         format!(
@@ -60,11 +69,11 @@ fn freed(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<String> {
 
 /// The patterns and prefixes that `next` adds.
 fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
-    let known = definitions(current);
+    let current_definitions = definitions(current);
     let mut all = definitions(next);
-    all.retain(|it| !known.contains(it));
+    all.retain(|it| !current_definitions.contains(it));
     for new in &mut all {
-        for old in known.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {
+        for old in current_definitions.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {
             new.prefixes.retain(|it| !old.prefixes.contains(it));
             new.patterns.retain(|it| !old.patterns.contains(it));
         }
@@ -72,6 +81,7 @@ fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
     all
 }
 
+/// The definitions of a constitution's checks, protections, served paths, mission refs and policy clauses.
 fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
     let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
     let checks = constitution.checks.iter().map(|it| Check::of(it).definition());

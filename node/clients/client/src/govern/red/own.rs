@@ -1,4 +1,7 @@
-//! Whether a stop covers the caller itself.
+//! Finds out whether a stop covers the caller itself. The tools and hooks for agents ask this, to halt a stopped agent.
+//!
+//! A RED is *pending* while a node holds it unlatched, or while the stop of its latch is not finished. The journal
+//! records each stop as a *ground*, which lists the stopped scopes.
 
 use std::time::Duration;
 
@@ -17,21 +20,22 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Why the caller must not work now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnStop {
-    /// This stop covers the caller until persons end it.
+    /// A stop covers the caller until persons end it. The text says what is stopped.
     Covers(String),
-    /// The stop of a RED is not complete, and may come to cover the caller.
+    /// A RED is pending. Its stop is not complete yet, and may still cover the caller.
     Pending,
 }
 
 impl Client {
-    /// Finds a stop that covers this subject, all landings, one of its repositories or one of its missions. The answer is
-    /// not proven.
+    /// Finds a stop that covers this subject, all landings, one of its repositories or one of its missions. The answer
+    /// is what the nodes report, and is not verified.
     ///
     /// # Errors
-    /// [`Failure`] if no node with a majority behind it answers. A stop may then exist.
+    /// [`Failure`] if no node answers that is in contact with a majority of the nodes. A stop may then exist.
     pub async fn own_stop(&self) -> Result<Option<OwnStop>, Failure> {
         let client = &self.for_call().await?;
-        // A pending RED becomes a ground. In this order of the questions, one of them sees it.
+        // Ask for pending REDs first, and for the grounds second. A pending RED becomes a ground, so in this order at
+        // least one of the two questions sees it.
         let is_pending = has_pending_red(client).await?;
         let (signer, rules) = client.signer().await?;
         if rules.epoch.issuance_frozen {
@@ -50,12 +54,14 @@ impl Client {
 }
 
 async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
-    // A node that is down must leave time for the later questions.
+    // Use only half of the deadline, so that waiting for a node that is down leaves time for the caller's later
+    // questions.
     let hurried = client.with_deadline(client.deadline() / 2);
     let until = Monotonic::now().plus(hurried.deadline());
     while Monotonic::now() < until {
         let status = node_status::of_nodes(&hurried).await?;
         if status.nodes.iter().any(|it| it.unreachable.is_none()) {
+            // `status.stops` has a line for each latch, which says "(terminal)" once the stop is finished.
             let is_pending = |it: &String| it.starts_with("latch ") && !it.contains("(terminal)");
             return Ok(status.stops.iter().any(is_pending) || status.nodes.iter().any(|it| it.held_reds.0 > 0));
         }

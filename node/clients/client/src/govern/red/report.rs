@@ -1,4 +1,6 @@
-//! Sends readings of signals to the sentinel.
+//! Sends readings of signals to the sentinel, for `redlatch red report`.
+//!
+//! A *reading* is the range of values that a signal has had since the last report.
 
 use std::str::FromStr;
 
@@ -42,7 +44,7 @@ impl FromStr for Reading {
 }
 
 impl Client {
-    /// Reports readings to the sentinel. It raises RED at once if a reading is out of bounds.
+    /// Reports readings to the sentinel. The sentinel raises a RED at once if a reading is out of bounds.
     ///
     /// # Errors
     /// [`Failure`] if the sentinel refuses them or does not answer.

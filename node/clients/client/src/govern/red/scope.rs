@@ -12,7 +12,7 @@ use crate::client::Client;
 /// Timeout for one node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The warning, if the most up-to-date node does not know the name in the scope.
+/// Returns a warning if the most up-to-date node that answers does not know the name in `scope`.
 pub(super) async fn note(client: &Client, scope: &RedScope) -> Option<String> {
     let note = unknown_scope_note(scope)?;
     let nodes = &client.nodes;
@@ -24,7 +24,7 @@ pub(super) async fn note(client: &Client, scope: &RedScope) -> Option<String> {
     (newest.scope_is_known == Some(false)).then_some(note)
 }
 
-/// The warning for a scope with an unknown name.
+/// Returns the warning to show if the name in `scope` is unknown. Returns `None` for a scope that cannot be unknown.
 fn unknown_scope_note(scope: &RedScope) -> Option<String> {
     const WIDER: &str = "This RED stops nothing that is running now. To stop what is running, raise another RED with \
         --scope everything, action:CLASS or subject:NAME.";

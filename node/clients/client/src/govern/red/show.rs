@@ -1,5 +1,8 @@
-//! The stop as seen by the sentinel (its outbox, a signed list of REDs), the journal (its latches,
-//! one for each recorded RED) and the actuator (the scopes that it blocks). Each part is independent of the others.
+//! Collects what three parties know about stops, for `redlatch red show`.
+//!
+//! The answer has three *parts*: the sentinel's outbox (a signed list of REDs), the journal's latches (one for each
+//! recorded RED), and the actuator's HOLD (the scopes that it blocks). Each part is fetched independently of the
+//! others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +28,11 @@ impl Client {
     /// The sentinel's outbox, the latches in the journal, and what the actuator holds.
     ///
     /// # Errors
-    /// [`Failure`] if no party accepts the caller. A party that does not answer is a part of the answer.
+    /// [`Failure`] if no party accepts the caller. If a party does not answer, that is no error: the result says so in
+    /// that party's part.
     pub async fn stops(&self) -> Result<Stop, Failure> {
         let client = &self.for_call().await?;
-        // Each part gets the full deadline, so one that does not answer hides no other.
+        // Each part gets the full deadline, so a party that does not answer does not hide the answers of the others.
         let (outbox, latches, hold, status) =
             tokio::join!(outbox(client), latches(client), hold(client), crate::node_status::of_nodes(client));
         // If all parts fail and one of them refuses the caller, report the refusal.
@@ -48,7 +52,7 @@ impl Client {
     }
 }
 
-/// The answer of a part, or why there is none.
+/// Converts the result of one part into a view, which has either the party's answer or the text of the failure.
 pub fn view<T>(part: Result<T, Failure>) -> View<T> {
     match part {
         Ok(part) => View::Seen(part),
@@ -80,8 +84,10 @@ fn cause(cause: v1::Cause) -> Cause {
     Cause { name: cause.name, outbox_epoch: cause.outbox_epoch.into() }
 }
 
-/// The failure for a status of a party that was asked. If its certificate is not accepted here, the party has not
-/// refused the caller.
+/// Converts a gRPC status from the sentinel or the actuator into a failure.
+///
+/// If this client does not trust the party's certificate, the failure is an error and not a refusal, because the party
+/// has not refused the caller.
 fn failure_of_answer(status: &Status) -> Failure {
     let failure = failure_of_status(status);
     match transport::failed(status) {
@@ -101,7 +107,7 @@ pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
     Some((record.outbox_epoch.0, verdict))
 }
 
-/// Converts an outbox entry. An entry that cannot be read stops everything.
+/// Converts an outbox entry. An entry that cannot be read stops everything, so it is shown with that scope.
 fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
     let envelope = Envelope::from_canonical(&entry.entry).ok();
     let read = envelope.as_ref().and_then(verdict_of);
@@ -115,16 +121,21 @@ fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
     }
 }
 
-/// The latches read from the journal so far. `rollbacks` has the latch of each rollback, and its index there.
+/// What has been collected about latches and their rollbacks, while the journal is read from its start.
 #[derive(Default)]
 struct Latches {
+    /// All subjects so far. The officer who has ordered a RED is looked up among them.
     subjects: BTreeSet<SubjectId>,
     latches: BTreeMap<LatchNumber, Latch>,
+    /// For each rollback: the number of its latch, and its index in that latch's list of rollbacks.
     rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
-    /// The rollbacks of landings that have moved an existing branch.
+    /// The rollbacks of landings that have moved an existing branch. If such a rollback fails, `redlatch land --revert`
+    /// can undo the landing.
     revertible: BTreeSet<TransactionId>,
-    /// The undone intent whose failed rollback a landing closes. From COMMIT on, its transaction names the landing.
+    /// A later landing can close a failed rollback. This maps such a landing to the intent that should have been rolled
+    /// back.
     closed_by_intent: BTreeMap<IntentDigest, IntentDigest>,
+    /// The same, from the landing's COMMIT on, because its outcome names only its transaction.
     closed_by_transaction: BTreeMap<TransactionId, IntentDigest>,
 }
 
@@ -175,7 +186,7 @@ impl Latches {
                 };
                 self.latches.insert(receipt.latch_epoch, latch);
             }
-            // The latch always comes before its end.
+            // These two events mark the end of a stop. They always follow its latch, so the lookup finds the latch.
             Event::SafetyTerminal(number, _) => {
                 if let Some(latch) = self.latches.get_mut(number) {
                     latch.terminal_at = Some(at);
@@ -228,6 +239,7 @@ impl Latches {
         });
     }
 
+    /// Records the outcome of transaction `id`, if that is a rollback or a landing that closes a failed rollback.
     fn set_rollback_outcome(&mut self, at: Decimal, id: &TransactionId, outcome: OutcomeKind, detail: String) {
         let location = self.rollbacks.get(id);
         let rollback = location.and_then(|(latch, n)| self.latches.get_mut(latch)?.rollbacks.get_mut(*n));
@@ -238,6 +250,7 @@ impl Latches {
             let needs_revert = outcome != OutcomeKind::Done && self.revertible.contains(id);
             rollback.revert_command = needs_revert.then(|| format!("redlatch land --revert {}", rollback.intent));
         }
+        // Once a landing has closed a failed rollback, do not advise the revert any more.
         if outcome == OutcomeKind::Done
             && let Some(undone) = self.closed_by_transaction.get(id).map(ToString::to_string)
         {
@@ -247,7 +260,7 @@ impl Latches {
     }
 }
 
-/// What the actuator holds. Checks that the answer is signed by the actuator and contains our nonce.
+/// What the actuator holds. Checks that the answer is signed by the actuator and contains the nonce of this request.
 ///
 /// # Errors
 /// [`Failure`] if the actuator does not answer, does not accept the caller, or signs something else.

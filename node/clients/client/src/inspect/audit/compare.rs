@@ -1,8 +1,12 @@
-//! Compares proven moves with the commit graph. This module reads no file and verifies no signature.
+//! The last step of an audit: compares the moves that receipts prove with the commits of the branch. This module reads
+//! no file and verifies no signature.
 //!
-//! 1. Each move must begin where the previous one has ended, and the last one must end at the head.
-//! 2. Each commit must have come with a move. A landing that a stop has moved back brings no commit.
-//! 3. Each ordered rollback must be done, or closed by persons.
+//! A *move* is a landing, an adoption or a rollback of the branch. The audit begins at the commit `since`, which the
+//! auditor accepts without proof, together with its ancestors. From there on, the branch is proven if:
+//!
+//! 1. Each move begins where the previous move has ended, and the last move ends at the head.
+//! 2. Each commit was added by a move. A landing that a stop has moved back does not count as adding its commits.
+//! 3. Each ordered rollback is done, or was closed by a later landing that persons decided.
 //!
 //! Commit ids are hexadecimal. An empty id means that the branch does not exist.
 
@@ -15,29 +19,31 @@ pub(super) const ORDERED: &str = "rollback_ordered";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// `base` is the old head, or the commit at which a new branch begins.
+    /// A landing. `base` is the old head, or the commit at which a new branch begins.
     Landing {
         base: String,
     },
     Adoption,
+    /// A rollback that has moved the branch back to its commit before the landing.
     MoveBack,
-    /// A new commit has the files of `restored`.
+    /// A rollback by a new commit, which should have the same files as the commit `restored`.
     Revert {
         restored: String,
     },
-    /// A rollback that no receipt shows as done.
+    /// A rollback that was ordered, but that no receipt shows as done. It does not move the branch.
     Ordered,
 }
 
 pub(super) struct Move {
     pub(super) kind: Kind,
+    /// The move as the answer shows it.
     pub(super) view: AuditedMove,
-    /// The missing receipts that this move reveals.
+    /// A sentence for each case of missing receipts that this move reveals.
     pub(super) problems: Vec<String>,
 }
 
 impl Move {
-    /// The commit on which a landing or an adoption was decided.
+    /// The commit from which a landing or an adoption was decided to start. `None` for a rollback.
     fn base(&self) -> Option<&str> {
         match &self.kind {
             Kind::Landing { base } => Some(base),
@@ -66,7 +72,8 @@ struct Commit {
 pub(super) struct Graph(HashMap<String, Commit>);
 
 impl Graph {
-    /// The arguments with which git lists a graph. It reads the commits themselves, and not its cache of them.
+    /// The git arguments that produce the input of `parse`. They make git read the commits themselves, and not its
+    /// commit-graph cache.
     pub(super) const LIST: [&str; 5] =
         ["-c", "core.commitGraph=false", "rev-list", "--encoding=none", "--format=%H %T %P%x09%s"];
 
@@ -87,7 +94,7 @@ impl Graph {
         self.0.get(id).map(|it| it.tree.as_str())
     }
 
-    /// Adds a commit and its ancestors to `seen`. Returns those that were new.
+    /// Adds a commit and its ancestors to `seen`. Returns the commits that were not in `seen` before.
     fn visit<'a>(&'a self, id: &'a str, seen: &mut HashSet<&'a str>) -> Vec<AuditedCommit> {
         let mut pending = vec![id];
         let mut found = Vec::new();
@@ -103,8 +110,11 @@ impl Graph {
         found
     }
 
-    /// The only parent of a revert, if the revert replaces the files of the undone landing by those of `restored`.
-    fn reverted(&self, rollback: &AuditedMove, restored: &str) -> Option<&str> {
+    /// Checks the revert commit of a rollback, and returns its parent if the commit is a true revert.
+    ///
+    /// A true revert has exactly one parent. That parent has the same files as the undone landing, and the revert has
+    /// the same files as `restored`.
+    fn parent_of_revert(&self, rollback: &AuditedMove, restored: &str) -> Option<&str> {
         let revert = self.0.get(&rollback.new)?;
         let [parent] = &revert.parents[..] else {
             return None;
@@ -114,7 +124,9 @@ impl Graph {
     }
 }
 
-/// The moves after the branch has first reached `since`, and its commit before them. `accepted` are the ancestors.
+/// Returns the moves that must be audited, and the commit at which the branch was before the first of them.
+///
+/// These are the moves after the branch first reached `since`. `accepted` has `since` and its ancestors.
 fn moves_since<'a>(
     graph: &Graph,
     moves: &'a [Move],
@@ -128,9 +140,11 @@ fn moves_since<'a>(
             return (&moves[index + 1..], since);
         }
     }
-    let last = moves.iter().rposition(|it| it.kind != Kind::Ordered && accepted.contains(it.view.new.as_str()));
-    let later = &moves[last.map_or(0, |it| it + 1)..];
-    // The next landing may bring several commits, of which `since` is one.
+    // No move begins or ends exactly at `since`. Continue after the last move that ends at an accepted commit.
+    let last_accepted =
+        moves.iter().rposition(|it| it.kind != Kind::Ordered && accepted.contains(it.view.new.as_str()));
+    let later = &moves[last_accepted.map_or(0, |it| it + 1)..];
+    // The next move may add several commits. If `since` is one of them, the audit begins at that move's base.
     let base = later.first().and_then(|next| {
         let base = next.base()?;
         let mut seen = HashSet::new();
@@ -141,9 +155,11 @@ fn moves_since<'a>(
     (later, base.unwrap_or(since))
 }
 
-/// Completes an answer that has `head`, and perhaps `since`.
+/// Applies the three rules of this module, and writes the moves, the problems, the unproven commits and the verdict
+/// into `answer`. The caller has set `answer.head`, and may have set `answer.since`.
 pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch) {
-    // Unlike a landing, an adoption does not say how many changes came before it.
+    // A landing says how many changes came before it, which reveals missing receipts. An adoption does not. So the
+    // moves may begin with an adoption only if the auditor has chosen `since`.
     let first_decided = moves.iter().find(|it| it.base().is_some());
     if answer.since.is_none() && first_decided.is_some_and(|it| it.kind == Kind::Adoption) {
         answer.problems.push("receipts are missing before the first adoption".to_owned());
@@ -151,22 +167,24 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
     let since = answer.since.take().unwrap_or_else(|| moves.iter().find_map(Move::base).unwrap_or_default().to_owned());
     let mut seen = HashSet::new();
     graph.visit(&since, &mut seen);
+    // `at` is the commit at which the branch is after the moves so far.
     let (moves, mut at) = moves_since(graph, moves, &since, &seen);
     let moved_back = BTreeSet::from_iter(moves.iter().filter(|it| it.kind == Kind::MoveBack).map(|it| &it.view.intent));
     let gap = |from: &str, to: &str| {
         let [from, to] = [from, to].map(|it| if it.is_empty() { "no commit" } else { it });
         format!("no receipt proves the move from {from} to {to}")
     };
-    for it in moves {
-        let mut view = AuditedMove { kind: it.word().to_owned(), ..it.view.clone() };
-        let old = it.view.old.as_str();
-        let new = it.view.new.as_str();
-        let (from, to) = match &it.kind {
+    for step in moves {
+        let mut view = AuditedMove { kind: step.word().to_owned(), ..step.view.clone() };
+        let old = step.view.old.as_str();
+        let new = step.view.new.as_str();
+        let (from, to) = match &step.kind {
             Kind::Ordered => (at, at),
-            // The landing has never moved the branch, or it is undone already.
+            // The branch is already at the rollback's target: the landing never moved it, or was undone before.
             Kind::MoveBack | Kind::Revert { .. } if new == at => (at, at),
-            // Only the gate's word names the revert. A commit with other files is a move without proof.
-            Kind::Revert { restored } => (graph.reverted(&it.view, restored).unwrap_or(new), new),
+            // Only the gate's report names the revert commit, so check its files. If they are wrong, report a gap
+            // below.
+            Kind::Revert { restored } => (graph.parent_of_revert(&step.view, restored).unwrap_or(new), new),
             Kind::Landing { base } => (base.as_str(), new),
             Kind::Adoption | Kind::MoveBack => (old, new),
         };
@@ -174,20 +192,23 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
         if from != at && !creates_branch {
             answer.problems.push(gap(at, from));
         }
-        if matches!(&it.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {
+        // A revert that adds no commit is wrong, unless the landed commit already has the files to restore.
+        if matches!(&step.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {
             answer.problems.push(format!("the rollback of {old} has left that commit at the head"));
         }
-        if it.kind == Kind::Ordered && view.closed_by.is_none() {
+        if step.kind == Kind::Ordered && view.closed_by.is_none() {
             answer.problems.push(format!(
                 "the rollback of {old} is open: run redlatch land --revert {}, or accept a later commit with --since",
                 view.intent
             ));
         }
-        if !matches!(it.kind, Kind::Ordered | Kind::MoveBack) && !moved_back.contains(&view.intent) {
+        let adds_commits = !matches!(step.kind, Kind::Ordered | Kind::MoveBack) && !moved_back.contains(&view.intent);
+        if adds_commits {
+            // Unseen commits up to `from` have no proof. The further commits up to `to` belong to this move.
             answer.unproven.extend(graph.visit(from, &mut seen));
             view.commits = graph.visit(to, &mut seen);
         }
-        answer.problems.extend_from_slice(&it.problems);
+        answer.problems.extend_from_slice(&step.problems);
         answer.moves.push(view);
         at = to;
     }

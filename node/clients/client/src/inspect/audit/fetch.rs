@@ -1,4 +1,6 @@
-//! Brings the receipts of a gated repository into a clone. A gate publishes them some seconds after each landing.
+//! Fetches the receipts of a gated repository into a clone, so that the clone can be audited.
+//!
+//! A git gate publishes the receipts some seconds after each landing, so the fetch can wait for them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,8 +19,10 @@ use crate::git::{Git, listed_refs};
 /// Pause between two looks at the gated repository.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Replaces the receipts of the clone in `source` by those of the repository at `address`. Waits at most `wait` until
-/// that repository has receipts, and among them the receipt of the leaf at `position`. It verifies no receipt.
+/// Replaces the receipts of the clone in `source` with those of the repository at `address`. Verifies no receipt.
+///
+/// Waits at most `wait` until that repository has receipts. If `position` is given, they must include the receipt of
+/// the leaf at that position.
 ///
 /// # Errors
 /// [`Failure`] if git fails, or if the time is over.
@@ -29,6 +33,7 @@ pub async fn fetch_receipts(
     wait: Duration,
 ) -> Result<PublishedReceipts, Failure> {
     let git = Git::in_folder(source);
+    // Fails if the folder is not a git repository.
     git.format()?;
     let remote = git.for_remote();
     let spec = format!("+{RECEIPTS}:{RECEIPTS}");

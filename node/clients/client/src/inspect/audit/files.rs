@@ -1,4 +1,7 @@
-//! Reads, verifies and writes the files in the ref of receipts. Each file is an ordinary receipt of one leaf.
+//! Reads, verifies and writes the files in `refs/redlatch/receipts`, for the auditor and for the publishing git gate.
+//!
+//! Each file is an ordinary receipt of one leaf, and its path gives the leaf's position. A receipt proves that its leaf
+//! is included in a signed *head* of the journal. Agents may be able to write to the ref, so no file is trusted.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,7 +15,8 @@ use redlatch_types::{Canonical, merkle, proven};
 use crate::git::{Git, GitError};
 use crate::receipt::Rejection;
 
-/// Longest list of files, enough for two million receipts. A small crafted tree can have an endless list.
+/// The limit for git's listing of the files, enough for two million receipts. A limit is needed, because a small
+/// crafted tree can expand to a practically endless listing.
 const LIST_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How many files one call of git reads.
@@ -23,22 +27,24 @@ const BATCH_LENGTH: usize = 128;
 pub(super) struct File {
     pub(super) path: String,
     pub(super) blob: String,
-    /// `None` unless it is a regular file that is small enough for a receipt.
+    /// The size in bytes. `None` if the entry is not a regular file, or is too large to be a receipt.
     size: Option<usize>,
 }
 
 /// A leaf that a file proves.
 pub(super) struct Leaf {
     pub(super) position: u64,
+    /// The time of the signed head that includes the leaf, in seconds.
     pub(super) time_s: u64,
     pub(super) event: Event,
 }
 
-/// The file of a leaf. The folders keep each tree small.
+/// The path of the receipt for the leaf at `position`. Two levels of folders keep each git tree small.
 pub(super) fn path_of(position: u64) -> String {
     format!("{}/{:03}/{position}.{RECEIPT_FILE_EXTENSION}", position / 1_000_000, position / 1_000 % 1_000)
 }
 
+/// Lists all files of `commit`. Fails if the listing is over its limit, or has a line that cannot be parsed.
 pub(super) async fn list(git: &Git, commit: &str) -> Result<Vec<File>, GitError> {
     let arguments = ["ls-tree", "-r", "-l", "-z", "--full-tree", commit];
     let (listed, is_cut) = git.run_limited(&arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
@@ -57,7 +63,8 @@ pub(super) async fn list(git: &Git, commit: &str) -> Result<Vec<File>, GitError>
     files.ok_or(GitError::Unreadable("ls-tree"))
 }
 
-/// Calls `each` with what a file proves, or with the reason why it proves nothing.
+/// Verifies the files. Calls `each` once for each file, with the leaf that the file proves or the reason for rejecting
+/// it.
 pub(super) fn verify(
     git: &Git,
     files: &[File],
@@ -70,6 +77,7 @@ pub(super) fn verify(
         let mut rest = &read[..];
         let mut checker = Checker::new(policy);
         for file in batch {
+            // A file without a size was not read. Its content stays empty, so the checker rejects it.
             let mut content: &[u8] = &[];
             if let Some(size) = file.size {
                 // Git prints a newline before and after each content.
@@ -83,7 +91,8 @@ pub(super) fn verify(
     Ok(())
 }
 
-/// Verifies receipts. The receipts of a move mostly share a head, whose signatures are verified once.
+/// Verifies receipts, and remembers the verified heads. The receipts of one move mostly share a head, so its signatures
+/// need to be verified only once.
 pub(super) struct Checker<'a> {
     policy: &'a Policy,
     heads: HashMap<(Note, RequiredSigners), Verified>,
@@ -94,6 +103,7 @@ impl Checker<'_> {
         Checker { policy, heads: HashMap::new() }
     }
 
+    /// Returns the leaf that `content` proves, if it is a valid receipt and `path` is the right path for that leaf.
     pub(super) fn check(&mut self, path: &str, content: &[u8]) -> Result<Leaf, Rejection> {
         let receipt = Receipt::parse(content).map_err(ReceiptError::from)?;
         let proof = &receipt.proof;
@@ -103,6 +113,7 @@ impl Checker<'_> {
         let head = (proof.head.clone(), signers);
         let has_leaf =
             |it: &&Verified| merkle::verify_inclusion(proof.index, it.size, &hash, &proof.hashes, &it.root).is_ok();
+        // If the head is verified already, only the leaf's inclusion needs a check. Otherwise verify the whole receipt.
         let time_s = match self.heads.get(&head).filter(has_leaf) {
             Some(verified) => verified.time_s,
             None => self.heads.entry(head).or_insert(verify_for(&receipt, self.policy, signers)?).time_s,
@@ -116,15 +127,20 @@ impl Checker<'_> {
     }
 }
 
-/// Writes a commit with new receipts, and with `kept` or else all files of `parent`. Moves no ref.
+/// Writes a commit, and returns its id. Moves no ref.
+///
+/// The commit has the new receipts `added`, each given as path and text. It also has the files `kept`, or all files of
+/// `parent` if `kept` is `None`.
 pub(super) fn commit(
     git: &Git,
     parent: Option<&str>,
     kept: Option<&[File]>,
     added: &[(String, String)],
 ) -> Result<String, GitError> {
+    // `git fast-import` needs a ref for the commit. The script resets this ref at its end, so git never writes it.
     const UNUSED_REF: &str = "refs/redlatch/import";
-    // Git's search for the new objects of a push does not walk commits as old as this.
+    // The commit gets the time 0, because git does not walk such old commits when it looks for the new objects of a
+    // push.
     let mut script =
         format!("commit {UNUSED_REF}\nmark :1\ncommitter redlatch <redlatch@localhost> 0 +0000\ndata 9\nReceipts\n");
     script.extend(parent.map(|it| format!("from {it}\n")));

@@ -1,7 +1,8 @@
-//! Joins proven leaves into the moves of a branch.
+//! Joins the leaves that an audit has verified into the *moves* of a branch: its landings, adoptions and rollbacks.
 //!
-//! A landing or an adoption needs its freeze, its decision, its COMMIT and the outcome `done`. A COMMIT alone proves
-//! nothing, because a stop may have withheld it. A rollback needs its order and its outcome.
+//! A landing or an adoption needs four leaves: its freeze (which stores the intent), its decision, its COMMIT and the
+//! outcome `done`. A COMMIT alone proves no move, because a stop may have prevented the effect. A rollback needs two
+//! leaves: the *order* that a stop has given, and its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,12 +22,14 @@ use crate::answer::{AuditedCheck, AuditedMove, Decimal};
 struct Outcome {
     position: u64,
     is_done: bool,
+    /// The head of the ref, as the outcome reports it.
     head: Bytes,
-    /// The claim or the order that a gate has answered.
+    /// The digest of the claim or the rollback order that a gate's report refers to. `None` if the outcome is not a
+    /// gate's report.
     answered: Option<Digest>,
 }
 
-/// The proven leaves of a repository.
+/// The proven leaves of a repository. The keys of `markers` and `orders` are positions in the journal.
 #[derive(Default)]
 pub(super) struct Leaves {
     intents: BTreeMap<IntentDigest, Box<SovereignActionIntentV1>>,
@@ -35,7 +38,7 @@ pub(super) struct Leaves {
     orders: BTreeMap<u64, Box<RollbackOrderV1>>,
     outcomes: BTreeMap<TransactionId, Outcome>,
     checks: BTreeMap<Digest, AuditedCheck>,
-    /// The agent's own evidence in each landing request.
+    /// For the id of each landing request, the evidence that the agent itself has attached.
     requests: BTreeMap<Digest, Vec<Digest>>,
 }
 
@@ -50,7 +53,8 @@ pub(super) fn move_of(intent: &SovereignActionIntentV1) -> Option<&LandPayload> 
 impl Leaves {
     pub(super) fn add(&mut self, position: u64, event: Event) {
         let mut add_outcome = |id, kind, head, answered| {
-            // A failed rollback can succeed later.
+            // A later outcome replaces an earlier one, because a failed rollback can succeed later. Only `done` is
+            // final.
             let was_done = self.outcomes.get(&id).is_some_and(|it| it.is_done);
             if kind != OutcomeKind::OutcomeUnknown && !was_done {
                 self.outcomes.insert(id, Outcome { position, is_done: kind == OutcomeKind::Done, head, answered });
@@ -62,8 +66,10 @@ impl Leaves {
                 add_outcome(id, kind, head, Some(report.map_or(Digest::ZERO, |it| it.claim_digest)));
             }
             Event::EffectResolved(id, kind, head) => add_outcome(id, kind, head, None),
+            // An adoption has no executor, so its activation is its outcome.
             Event::Activated(id, ..) => add_outcome(id, OutcomeKind::Done, Bytes::default(), None),
-            // Only the nodes sign for a freeze. The witnessed COMMIT binds the intent by its digest.
+            // The receipt of a freeze has only the signatures of nodes, and none of witnesses. So compute the intent's
+            // digest here: the intent then counts only if a witnessed COMMIT names that digest.
             Event::Frozen(_, _, intent, _) => drop(self.intents.insert(intent.digest(), intent)),
             Event::Authorized(it) => drop(self.decisions.insert(it.capability.intent(), it)),
             Event::Committed(marker) => drop(self.markers.insert(position, marker)),
@@ -93,16 +99,19 @@ impl Leaves {
 
     /// The moves of a branch, in the order of their outcomes.
     ///
-    /// Each outcome raises the branch's version, and each landing names the version before it. So a landing shows that
-    /// receipts are missing, even if the hidden moves end where they began.
+    /// The journal keeps a version of the branch, which each outcome raises by one. Each landing names the version that
+    /// it expects. If the receipts account for fewer outcomes than that, the landing gets a problem. This reveals
+    /// hidden moves even if they end at the commit where they began.
     pub(super) fn moves(&self, branch: &GitRef, origin: &Origin) -> Vec<Move> {
         let orders = self.orders.iter().filter(|(_, it)| it.resource.git_ref() == Some(branch));
         let mut moves: BTreeMap<u64, Move> =
             orders.map(|(position, it)| self.rollback(*position, it, origin)).collect();
-        let rollbacks = Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
-        // The outcomes so far, without rollbacks, and with those that are reported as missing.
+        let done_rollback_positions =
+            Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
+        // The number of outcomes so far, not counting rollbacks. It includes the outcomes that were reported as
+        // missing, so that each gap is reported once.
         let mut counted = 0;
-        // For each undone intent, the intent that closes its rollback.
+        // Maps an intent whose rollback has failed to the later landing that has closed that rollback.
         let mut closers = BTreeMap::new();
         for (position, marker) in &self.markers {
             let Some(intent) = self.intents.get(&marker.intent_digest) else { continue };
@@ -112,7 +121,7 @@ impl Leaves {
             if outcome.is_done {
                 let mut moved = self.decided(marker, intent, land, decision);
                 moved.view.one_server = origin.class_at(*position) == OrganismClass::OneServer;
-                let earlier_rollbacks = rollbacks.partition_point(|it| it < position) as u64;
+                let earlier_rollbacks = done_rollback_positions.partition_point(|it| it < position) as u64;
                 let version = counted + earlier_rollbacks;
                 let missing = intent.expected_store_version.saturating_sub(version);
                 if moved.kind != Kind::Adoption && missing > 0 {
@@ -134,10 +143,12 @@ impl Leaves {
         moves.into_values().collect()
     }
 
-    /// The move of an order, with the position of its outcome. An order that is not done keeps its own position.
+    /// Returns the move for the rollback order at `position`, and the position by which that move is sorted. That is
+    /// the position of the outcome, or of the order itself if the rollback is not done.
     fn rollback(&self, position: u64, order: &RollbackOrderV1, origin: &Origin) -> (u64, Move) {
         let one_server = origin.class_at(position) == OrganismClass::OneServer;
-        // Only the nodes sign for an order. The witnessed outcome binds the order by its digest.
+        // The receipt of an order has only the signatures of nodes, but that of an outcome is witnessed. So a gate's
+        // report counts only if it names the digest of this order.
         let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|answered| answered == order.digest());
         let (position, kind, head) = match self.outcomes.get(&order.transaction_id).filter(is_done) {
             None => (position, Kind::Ordered, &order.old),
@@ -146,6 +157,7 @@ impl Leaves {
             }
             Some(it) => (it.position, Kind::MoveBack, &order.old),
         };
+        // `order.old` and `order.new` describe the undone landing, so the rollback starts at `order.new`.
         let view = AuditedMove {
             old: hex::encode(&order.new.0),
             new: hex::encode(&head.0),
@@ -159,6 +171,7 @@ impl Leaves {
         (position, Move { kind, view, problems: Vec::new() })
     }
 
+    /// Returns the move for a landing or an adoption that is done.
     fn decided(
         &self,
         marker: &CommitMarkerV1,
@@ -169,9 +182,11 @@ impl Leaves {
         let request = intent.request_optional.as_ref();
         let (decided_by, deciders, dissenters) = deciders(decision);
         let other_evidence = Vec::from_iter(intent.evidence.iter().filter(|it| !self.checks.contains_key(it)));
+        // A landing from the queue needs the receipt of its request. Any evidence that the agent has not attached to
+        // that request must be a check's result, which needs a receipt too.
         let missing = match request.map(|it| self.requests.get(&it.request_id)) {
             Some(None) => Some("its request"),
-            Some(Some(own)) if other_evidence.iter().any(|it| !own.contains(it)) => Some("a check"),
+            Some(Some(attached)) if other_evidence.iter().any(|it| !attached.contains(it)) => Some("a check"),
             _ => None,
         };
         let view = AuditedMove {
@@ -201,11 +216,11 @@ impl Leaves {
 
     fn checks_of(&self, intent: &SovereignActionIntentV1) -> Vec<AuditedCheck> {
         let failed_tries = |check: &str| {
-            let own = intent
+            let notes = intent
                 .notes()
                 .into_iter()
                 .filter(|(name, it)| name.as_str() == check && it.kind == NoteKind::FailedTry);
-            own.filter_map(|(_, it)| Some(it.log_optional?.to_string())).collect()
+            notes.filter_map(|(_, it)| Some(it.log_optional?.to_string())).collect()
         };
         let reported = intent.evidence.iter().filter_map(|it| self.checks.get(it)).map(|check| AuditedCheck {
             redefined: intent.redefined_checks.iter().any(|it| it.as_str() == check.name),
@@ -218,7 +233,8 @@ impl Leaves {
     }
 }
 
-/// The kind of authority, who has approved, and who has not.
+/// Returns the kind of authority that has decided, the names of the approvers (or of the policy's clauses), and the
+/// names of the verifiers that have voted without approving.
 fn deciders(decision: &Authorized) -> (&'static str, Vec<String>, Vec<String>) {
     match &decision.basis {
         Basis::Human(it, _) => ("persons", texts(&it.approvers), Vec::new()),

@@ -1,9 +1,12 @@
-//! A gate publishes the receipts of its repository, and repairs their ref.
+//! The git gate's side of an audit: its service publishes the repository's receipts in `refs/redlatch/receipts`, and
+//! repairs that ref if it is damaged.
 //!
-//! The journal says which leaves belong into the ref. A file in the gate's state lists their positions, so that a restart
-//! does not read the whole journal again. Any valid receipt of a leaf stays, so two relays do not undo each other's work.
+//! The gate *scans* the journal for the leaves that an audit needs. It stores their positions in a file in its state
+//! folder, so that a restart does not read the whole journal again. If the ref already has a valid receipt for such a
+//! leaf, the gate keeps that receipt, so two relays do not undo each other's work.
 //!
-//! The nodes cannot prove a leaf again that a recovery has lost. So its receipt stays in an earlier commit of the ref.
+//! A recovery can lose leaves, and the nodes can never prove those again. Their receipts leave the ref's current tree,
+//! but are kept in an earlier commit of the ref.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +35,7 @@ use crate::tail::{Next, Tail};
 
 /// The file of the [`Scan`] in the gate's state.
 const SCAN_FILE: &str = "receipts.json";
-/// After how many more leaves the scan is stored again.
+/// The scan is stored each time it has advanced by this many leaves.
 const SAVE_INTERVAL_LEAVES: u64 = 4_096;
 /// Most new receipts in one commit.
 const ADDED_MAX: usize = 2_048;
@@ -46,6 +49,7 @@ struct Scan {
     source: String,
     /// The first unread position.
     next: u64,
+    /// The positions of the leaves whose receipts belong in the ref.
     positions: BTreeSet<u64>,
 }
 
@@ -58,17 +62,19 @@ pub struct Publisher {
     /// The files that are known to be valid under `policy`.
     valid: BTreeSet<File>,
     policy: Option<Policy>,
-    /// The commit that had all receipts, unless more are due.
+    /// The commit of the ref that was last found to have all receipts. `None` if the ref must be checked again, for
+    /// example because the scan has found more leaves.
     complete: Option<String>,
 }
 
 impl Publisher {
-    /// Asks no node yet.
+    /// Creates a publisher. It contacts no node until it is used.
     pub fn new(repository: Name) -> Publisher {
         Publisher { repository, scan: Scan::default(), saved: 0, valid: BTreeSet::new(), policy: None, complete: None }
     }
 
-    /// Reads the new leaves of the journal. Returns whether receipts are due. `client` belongs to the gate.
+    /// Reads the new leaves of the journal. Returns whether there may be receipts to publish. `client` is the git
+    /// gate's own client.
     ///
     /// # Errors
     /// [`Failure`] if no node answers, or if this build cannot read a leaf.
@@ -88,7 +94,8 @@ impl Publisher {
                 Next::Nothing => return Ok(self.complete.is_none() && !self.scan.positions.is_empty()),
                 Next::Silence(error) => return Err(error.into()),
             };
-            let earlier = match event_of(&leaf.leaf)? {
+            // The leaves that an audit needs together with this leaf. If the list is empty, this leaf is not needed.
+            let needed = match event_of(&leaf.leaf)? {
                 Event::RootActed(act, ..) if act.replacement().is_some() => vec![leaf.position],
                 Event::RollbackOrdered(order) => self.leaves_of(client, order.transaction_id).await?,
                 Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) | Event::Activated(id, ..) => {
@@ -96,20 +103,23 @@ impl Publisher {
                 }
                 _ => Vec::new(),
             };
-            if !earlier.is_empty() {
-                self.scan.positions.extend(earlier.into_iter().chain([leaf.position]));
+            if !needed.is_empty() {
+                self.scan.positions.extend(needed.into_iter().chain([leaf.position]));
                 self.complete = None;
             }
             self.scan.next = tail.position();
             if self.scan.next.saturating_sub(self.saved) >= SAVE_INTERVAL_LEAVES {
                 self.saved = self.scan.next;
-                // Without the file, a restart only takes longer.
+                // A failure is ignored, because without the file a restart only takes longer.
                 let _ = file::replace_file(&path, &serde_json::to_vec(&self.scan).unwrap_or_default(), Access::Public);
             }
         }
     }
 
-    /// The positions of the leaves that lead to a transaction. Empty unless it moves a ref of this repository.
+    /// Returns the positions of the leaves that lead to transaction `id`. For a rollback, that is its order. Otherwise
+    /// they are the freeze, the COMMIT, the results of checks, the landing request and the decision.
+    ///
+    /// The list is empty unless the transaction moves a ref of this repository.
     async fn leaves_of(&self, client: &Client, id: TransactionId) -> Result<Vec<u64>, Failure> {
         client.restart_deadline();
         let (committed, leaf) = client.leaf(&IndexKey::Committed(id)).await?;
@@ -157,7 +167,8 @@ impl Publisher {
             self.valid = BTreeSet::new();
             self.complete = None;
         }
-        // Read the ref before the journal. Otherwise the newer receipts of a second relay would look foreign.
+        // Read the ref before the journal. Otherwise a second relay could publish receipts of leaves that this scan has
+        // not read yet, and this gate would remove them.
         let mut head = read_ref(gated)?;
         self.catch_up(client).await?;
         while self.complete.as_ref() != Some(&head) && !self.scan.positions.is_empty() {
@@ -172,7 +183,8 @@ impl Publisher {
         Ok(PublishedReceipts { receipts: Decimal(self.scan.positions.len() as u64) })
     }
 
-    /// The commit that replaces `head`, unless `head` is complete.
+    /// Writes the commit that should replace `head` in the ref, and returns its id. Returns `None` if `head` already
+    /// has exactly the needed receipts.
     async fn next_commit(
         &mut self,
         client: &Client,
@@ -183,14 +195,16 @@ impl Publisher {
         let is_commit = git.line(&["cat-file", "-t", head]).is_ok_and(|it| it == "commit");
         let listed = if is_commit { files::list(git, head).await.ok() } else { None };
         let mut missing = BTreeMap::from_iter(self.scan.positions.iter().map(|it| (path_of(*it), *it)));
-        let due = Vec::from_iter(listed.iter().flatten().filter(|it| missing.contains_key(&it.path)).cloned());
-        let (mut kept, unknown): (Vec<File>, Vec<File>) = due.into_iter().partition(|it| self.valid.contains(it));
-        files::verify(git, &unknown, policy, |file, verdict| {
+        let at_needed_paths =
+            Vec::from_iter(listed.iter().flatten().filter(|it| missing.contains_key(&it.path)).cloned());
+        let (mut kept, unverified): (Vec<File>, Vec<File>) =
+            at_needed_paths.into_iter().partition(|it| self.valid.contains(it));
+        files::verify(git, &unverified, policy, |file, verdict| {
             if verdict.is_ok() {
                 kept.push(file.clone());
             }
         })?;
-        // A valid file is no longer missing. If the tree lists a path twice, keep only one file.
+        // Remove the path of each valid file from `missing`. If the tree lists a path twice, keep only one file.
         kept.retain(|it| missing.remove(&it.path).is_some());
         self.valid = kept.iter().cloned().collect();
         let is_intact = listed.as_ref().is_some_and(|it| it.len() == kept.len());
@@ -199,7 +213,8 @@ impl Publisher {
         }
         let mut added = Vec::new();
         let mut checker = Checker::new(policy);
-        // The latest leaf waits for a head. Then the earlier leaves get the same head.
+        // Ask for the latest leaf first. That call waits for a signed head of the journal that includes the leaf, and
+        // the receipts of the earlier leaves then get the same head.
         for (path, position) in missing.into_iter().take(ADDED_MAX).rev() {
             let receipt = client.nodes.receipt(At::Position(position), client.deadline()).await?;
             if let Err(rejection) = checker.check(&path, receipt.as_bytes()) {
@@ -220,14 +235,19 @@ impl Publisher {
             }
             None => files::commit(git, None, None, &added)?,
         };
-        // A commit that git cannot list would be replaced without end.
+        // Fail if the new commit cannot be listed. Otherwise `publish` would take it for damage, and replace it
+        // forever.
         files::list(git, &commit).await?;
         Ok(Some(commit))
     }
 }
 
-/// Whether a commit must stay in the ref's history although these files leave the tree. Mere damage need not stay.
-/// After a recovery, any ancestor may prove lost leaves. Until this gate learns of the recovery, their receipts are valid.
+/// Whether the commit from which the files `dropped` are removed must stay in the ref's history, because it may prove
+/// leaves that a recovery has lost.
+///
+/// After a recovery the answer is always yes, because any ancestor may have such receipts. If this gate knows of no
+/// recovery, it may just not have learned of one yet. The receipts of lost leaves then still meet its policy, so the
+/// answer is yes if a dropped file is valid. Files that are merely damaged need not stay.
 fn may_prove_lost_leaves(git: &Git, dropped: &[File], policy: &Policy) -> Result<bool, GitError> {
     if policy.origin().history > 0 {
         return Ok(true);
@@ -244,7 +264,8 @@ fn event_of(leaf: &[u8]) -> Result<Event, Failure> {
     })
 }
 
-/// The object of the ref, which a relay also fetches. Empty if the ref does not exist.
+/// Returns the id of the object to which the ref of receipts points, or an empty string if the ref does not exist.
+/// If the repository is on a forge, also fetches that object.
 fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
     let id_in = |listed: Vec<u8>| listed_refs(&listed).get(RECEIPTS).map(hex::encode).unwrap_or_default();
     let Some((remote, url)) = &gated.forge else {
@@ -254,7 +275,8 @@ fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
     let id = id_in(remote.run(&["ls-remote", "--end-of-options", url, RECEIPTS])?);
     if !id.is_empty() && gated.git.run(&["cat-file", "-e", &id]).is_err() {
         let spec = format!("+{RECEIPTS}:{RECEIPTS}");
-        // An object that git refuses to fetch is replaced like any other damage.
+        // Fail only if the forge cannot be reached. An object that git refuses to fetch is replaced like any other
+        // damage.
         let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
         if let Err(error @ GitError::Unreached { .. }) = remote.run(&fetch) {
             return Err(error);

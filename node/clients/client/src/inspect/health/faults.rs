@@ -1,4 +1,7 @@
-//! The faults that parties report about their own work, and that the leader sees in the landing queue.
+//! Turns reported faults into problems for the verdict on health.
+//!
+//! A service reports the *faults* of its own work, and the leader reports the faults that it sees in the landing queue.
+//! A fault is *blocking* if the party cannot do its part of a landing. Otherwise it is a warning.
 
 use redlatch_proto::v1;
 
@@ -6,18 +9,21 @@ use super::Observed;
 use super::parties::Party;
 use crate::answer::{Effect, Problem};
 
-/// The faults of the party `role/name` in a repository.
+/// The faults of the party `role/name` in a repository. A fault that names no repository applies to all of them.
 fn of_party<'a>(observed: &'a Observed, party: &str, repository: &str) -> Vec<&'a v1::Fault> {
     let all = observed.reports.get(party).into_iter().flat_map(|it| &it.faults);
     all.filter(|it| it.repository.is_empty() || it.repository == repository).collect()
 }
 
-/// Why the party `role/name` cannot do its part of a landing.
+/// The first blocking fault of the party `role/name` in a repository, if it has any.
 pub(super) fn blocker<'a>(observed: &'a Observed, party: &str, repository: &str) -> Option<&'a v1::Fault> {
     of_party(observed, party, repository).into_iter().find(|it| it.is_blocking)
 }
 
-/// The faults in a repository. That of a service only degrades here, because another service may do its work.
+/// One problem for each fault in a repository.
+///
+/// A blocking fault that a node reports makes the repository unavailable. A service's fault only degrades it here,
+/// because another service may do the same work. The module `landings` checks whether one does.
 pub(super) fn problems(observed: &Observed, parties: &[Party], repository: &str) -> Vec<Problem> {
     let mut problems = Vec::new();
     for party in parties {

@@ -1,4 +1,7 @@
-//! Whether each repository has what a landing needs: a gate, a runner for each check, and verifiers that judge it.
+//! The part of the verdict on health that looks at each repository.
+//!
+//! It finds out whether the repository has what a landing needs: a git gate, a runner for each check, and enough
+//! verifiers that can judge its commits.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +14,12 @@ use super::{Observed, START, faults};
 use crate::answer::{Drift, Effect, Problem, Status};
 use crate::in_force::InForce;
 
-/// What a relay reports while it cannot reach its forge. The text is fixed, because each new one is a leaf.
+/// What a relay reports while it cannot reach its forge. The text never varies, because each new text would add a leaf
+/// to the journal.
 pub const RELAY_UNREACHED: &str =
     "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
 
-/// The problems of every repository that has a gate or a check. A repository without both is retired.
+/// The problems of every repository that has a gate or a check. A repository that has neither counts as retired.
 pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, parties: &[Party]) -> Vec<Problem> {
     let checks = &rules.constitution.checks;
     let mut repositories = BTreeSet::from_iter(rules.gated_repositories());
@@ -31,13 +35,14 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
-        let mut own = Vec::from_iter(missing("gate", "", &gates, parties, observed, repository));
+        // What this repository lacks. The end of the loop puts the consequence before each text.
+        let mut lacks = Vec::from_iter(missing("gate", "", &gates, parties, observed, repository));
         let mut drifts = status.drifts.iter();
         if drifts.any(|it| it.repository == repository.as_str() && it.text == RELAY_UNREACHED) {
             let next = "Check the forge, the URL and the relay's token";
-            own.push(Problem::unavailable("the relay cannot read it", next));
+            lacks.push(Problem::unavailable("the relay cannot read it", next));
         }
-        // A moved tag holds up no landing.
+        // Only a moved branch blocks landings. A moved tag does not.
         let is_moved = |it: &&Drift| it.kind == "moved" && it.text.starts_with(BRANCHES);
         let moved = status.drifts.iter().filter(is_moved).find(|it| it.repository == repository.as_str());
         problems.extend(moved.map(|it| {
@@ -48,12 +53,13 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             let listed = |it: &&ClientIdentityV1| check.runners.contains(&it.subject_id);
             let runners = Vec::from_iter(serving(ActorKind::Runner).filter(listed));
             let task = format!(" for the check {}", check.name);
-            own.extend(missing("runner", &task, &runners, parties, observed, repository));
+            lacks.extend(missing("runner", &task, &runners, parties, observed, repository));
         }
-        own.extend(unjudged(status, rules, observed, parties, repository));
+        lacks.extend(unjudged(status, rules, observed, parties, repository));
         let mut reported = faults::problems(observed, parties, repository.as_str());
-        reported.retain(|it| it.party.is_empty() || own.iter().all(|named| named.party != it.party));
-        for mut problem in own {
+        // Do not name a party twice.
+        reported.retain(|it| it.party.is_empty() || lacks.iter().all(|named| named.party != it.party));
+        for mut problem in lacks {
             problem.text = match problem.effect {
                 Effect::Degraded => format!("only persons can decide in {repository}: {}", problem.text),
                 _ => format!("nothing lands in {repository}: {}", problem.text),
@@ -65,7 +71,9 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
     problems
 }
 
-/// The problem, if none of these subjects can do a task.
+/// Returns a problem if none of `subjects` can work in the repository, because each is down or has a blocking fault.
+///
+/// `task` is only for the text of the problem, such as " for the check test".
 fn missing(
     role: &str,
     task: &str,
@@ -83,14 +91,16 @@ fn missing(
     let mut problem = Problem::unavailable(text, START).of(format!("{role}/{first}"));
     for name in names.iter().filter(|it| !is_down(parties, role, it)) {
         let party = format!("{role}/{name}");
-        // One subject without a fault is enough.
+        // One running subject without a blocking fault is enough: the `?` then returns `None`.
         let fault = faults::blocker(observed, &party, repository.as_str())?;
         problem = Problem::unavailable(format!("the {role} {name}{task} {}", fault.text), &fault.next).of(party);
     }
     Some(problem)
 }
 
-/// The problem, if the verifiers that run cannot decide a landing. It blocks nothing while persons decide all landings.
+/// Returns a problem if enough verifiers run, but they cannot decide a landing in this repository.
+///
+/// In the mode HUMAN_GATED this only degrades the organism, because persons decide all landings anyway.
 fn unjudged(
     status: &Status,
     rules: &InForce,
@@ -99,11 +109,12 @@ fn unjudged(
     repository: &Name,
 ) -> Option<Problem> {
     let is_missing = |name: &str| is_down(parties, "verifier", name);
-    // That outage is a problem of the whole organism.
+    // If too few verifiers run at all, `of_organism` reports that once for all repositories.
     if lacking_verifiers(rules, is_missing).is_some() {
         return None;
     }
     let report = |name: &str| observed.reports.get(&format!("verifier/{name}"));
+    // Each of the next three tests includes the previous test, and adds one more reason.
     let cannot_vote = |name: &str| is_missing(name) || report(name).is_some_and(|it| !it.unready.is_empty());
     let cannot_judge = |name: &str| {
         let judged = report(name).and_then(|it| it.judged.as_ref());
@@ -132,7 +143,8 @@ fn unjudged(
     Some(Problem::new(effect, text, next))
 }
 
-/// The names of the verifiers that are out, if the others cannot decide or witness.
+/// If too few verifiers remain to decide or to witness without those for which `is_out` is true, returns the names of
+/// the verifiers that are out. Returns `None` if enough remain.
 pub(super) fn lacking_verifiers(rules: &InForce, is_out: impl Fn(&str) -> bool) -> Option<String> {
     let verifiers = rules.roster.verifiers.iter();
     let (out, able): (Vec<_>, Vec<_>) = verifiers.partition(|it| is_out(it.verifier_id.as_str()));

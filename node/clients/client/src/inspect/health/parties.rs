@@ -1,4 +1,8 @@
-//! How each party is. Persons and agents may ask only the nodes, so a service counts as running while it calls them.
+//! Determines the condition of each *party* (a process of the organism), for the verdict on health and for the
+//! manifest.
+//!
+//! Persons and agents may ask only the nodes, and not the other services. So a service counts as running if it has
+//! called a node recently.
 
 use redlatch_types::records::{ActorKind, ClientIdentityV1, SentinelLine};
 
@@ -6,7 +10,7 @@ use super::Observed;
 use crate::answer::{Node, Status, View};
 use crate::in_force::InForce;
 
-/// A service that runs calls a node, and answers the leader, more often than this.
+/// After this long, a service counts as silent. A running service calls a node, and answers the leader, more often.
 const SILENCE_MS_MAX: u64 = 20_000;
 
 /// A process of the organism.
@@ -29,9 +33,9 @@ pub struct Party {
 pub enum Condition {
     /// No fault is known.
     Running,
-    /// It calls only when it is used.
+    /// The party has not called a node recently. That is no fault, because it calls only when it is used.
     Idle,
-    /// A node has not listed its callers.
+    /// No recent call of the party is known, but some node has not listed its callers.
     Unknown,
     /// It runs, and needs attention.
     Impaired,
@@ -71,7 +75,8 @@ pub(super) fn is_down(parties: &[Party], role: &str, name: &str) -> bool {
     down.any(|it| it.role == role && it.name == name)
 }
 
-/// Nodes, verifiers, sentinel, actuator, gates and runners.
+/// Lists the nodes, verifiers, sentinel, actuator, gates and runners, each with its condition. If `rules` is `None`,
+/// lists only the nodes.
 pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) -> Vec<Party> {
     let mut parties = Vec::from_iter(status.nodes.iter().map(node));
     if let Some(rules) = rules {
@@ -88,7 +93,7 @@ pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) ->
     for party in &mut parties {
         let report = observed.reports.get(&party.id());
         if let Some(report) = report.filter(|it| !it.unready.is_empty()) {
-            // A verifier that cannot vote still witnesses the journal.
+            // A verifier that is not ready cannot vote, but still witnesses the journal. So it is only impaired.
             match party.role {
                 "verifier" => party.fault(Condition::Impaired, "not ready", &report.unready),
                 _ => {
@@ -124,20 +129,25 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
     let hold = &observed.hold;
     let error = outbox.as_ref().and_then(View::error);
     let mut sentinel = pinned("sentinel", roster.sentinel.name.as_str(), error);
+    // The actuator reports the state of its line from the sentinel. If that line is broken, the sentinel counts as
+    // down.
     let line = hold.as_ref().and_then(View::seen).map(|it| &*it.sentinel);
-    let cut = [SentinelLine::Silent.word(), SentinelLine::Behind.word()];
-    if let Some(line) = line.filter(|it| cut.contains(it)) {
+    let broken_states = [SentinelLine::Silent.word(), SentinelLine::Behind.word()];
+    if let Some(line) = line.filter(|it| broken_states.contains(it)) {
         sentinel.fault(Condition::Down, &format!("{line} for the actuator"), "");
     }
     let error = hold.as_ref().and_then(View::error);
     [sentinel, pinned("actuator", roster.actuator.name.as_str(), error)]
 }
 
-/// A gate or a runner. Hooks, and runners that the constitution does not name, call only when they are used.
+/// Returns the party for a subject that is a gate or a runner, and `None` for any other subject.
+///
+/// Relays, effectors and the runners that the constitution names must call the nodes regularly. Git hooks and other
+/// runners call only when they are used.
 fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> Option<Party> {
     let id = &subject.subject_id;
     let scopes = &subject.scopes;
-    let is_service = match subject.actor_kind {
+    let must_call = match subject.actor_kind {
         ActorKind::Gate => {
             scopes.iter().any(|it| rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some())
         }
@@ -151,9 +161,13 @@ fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> 
     let scopes = Vec::from_iter(scopes.iter().map(|it| it.as_str())).join(", ");
     let role = subject.actor_kind.word();
     let note = format!("for {scopes}");
-    Some(service(observed, role, id.as_str(), is_service, note))
+    Some(service(observed, role, id.as_str(), must_call, note))
 }
 
+/// Derives the condition of a service from its last call to a node, and from whether the caller and the leader reach
+/// it.
+///
+/// A service without a recent call is down if `must_call` is true, and otherwise only idle.
 fn service(observed: &Observed, role: &'static str, name: &str, must_call: bool, note: String) -> Party {
     let id = format!("{role}/{name}");
     let (if_silent, word) = if must_call { (Condition::Down, "silent") } else { (Condition::Idle, "idle") };

@@ -8,14 +8,17 @@ use crate::client::Client;
 use crate::escape;
 use crate::inspect::block;
 
-/// Asks a node, which judges each mode as it would judge a proposal to rise to that mode.
+/// Asks a node which modes have enough evidence, and returns the facts of `of_modes`. The node judges each mode as it
+/// would judge a proposal to rise to that mode.
 pub(super) async fn modes(client: Client) -> [Fact; 3] {
     let request = v1::EvidenceRequest { with_modes: true, ..Default::default() };
     let answer = client.nodes.evidence(request, client.left()).await;
     of_modes(&answer.map(|it| it.modes).unwrap_or_default())
 }
 
-/// A node of an earlier build lists no mode. Its silence proves none.
+/// Returns three facts: the modes that this program supports, those with enough evidence, and those that lack evidence.
+///
+/// `modes` is empty if no node has answered, or if the node has an earlier build. The last two facts are then unknown.
 pub(super) fn of_modes(modes: &[v1::ModeEvidence]) -> [Fact; 3] {
     let supported = Vec::from_iter(Mode::ALL.iter().map(ToString::to_string)).join(", ");
     let fact = |name, entries: Vec<String>| match Fact::unknown(name, "journal") {
@@ -47,6 +50,7 @@ pub(super) async fn blocks(client: Client) -> Vec<Fact> {
     facts.collect()
 }
 
+/// The value of a block's fact: its summary, then each check with the first 12 digits of its fresh receipt.
 fn receipts(block: &ListedBlock) -> String {
     let check = |it: &BlockCheck| format!("; {}: {:.12}", it.name, it.receipt.as_deref().unwrap_or("none"));
     block.summary.clone() + &String::from_iter(block.checks.iter().map(check))

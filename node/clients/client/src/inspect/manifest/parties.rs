@@ -7,7 +7,8 @@ use crate::escape;
 use crate::in_force::InForce;
 use crate::inspect::health::{Condition, Observed, Party, parties};
 
-/// The facts `live` and `not_live`, and the binary of each party. Without the rules, only the nodes are known.
+/// The facts `live` and `not_live`, and the binary of each party. If `rules` is `None`, the first two are unknown, and
+/// only the nodes' binaries are listed.
 pub(super) fn facts(status: &Status, rules: Option<&InForce>, observed: &Observed) -> Vec<Fact> {
     let all = parties(status, rules, observed);
     let lists = [("live", true), ("not_live", false)].map(|(name, are_live)| {
@@ -34,7 +35,10 @@ fn describe(party: &Party) -> String {
     }
 }
 
-/// The leader keeps the last report of a party that has died, so only the report of a live party counts.
+/// The fact about the binary that a party says it runs: its version as the value, and its build as the digest.
+///
+/// The report of a service counts only if it is live, because the leader keeps the last report even of a party that has
+/// died.
 fn binary(party: &Party, status: &Status, observed: &Observed) -> Fact {
     let id = party.id();
     let unknown = Fact::unknown(&format!("binary:{id}"), &id);

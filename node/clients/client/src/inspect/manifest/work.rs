@@ -1,6 +1,10 @@
-//! The manifest's facts about the work: missions, releases, evidence, and each repository's commit, graph and stale parts.
+//! The manifest's facts about the work that is done in the organism: missions, releases, evidence and repositories.
 //!
-//! None of them changes the state of the organism. A fact is unknown if its source does not answer in time.
+//! For each repository there is its latest commit, its *graph* (the brain's index of the code), and its *garden* (the
+//! brain's counts of stale notes, broken citations and drift).
+//!
+//! None of these facts affects the verdict on the organism's health. A fact is unknown if its source does not answer in
+//! time.
 
 use std::time::Duration;
 
@@ -19,15 +23,17 @@ use crate::escape;
 use crate::failure::Failure;
 use crate::work::mission::facts::{candidates, fetch_live};
 
-/// How many repositories are read at a time. The brain limits the open calls of a subject.
+/// How many repositories are read at a time, because the brain limits the concurrent calls of a subject.
 const REPOSITORIES_PER_READ: usize = 8;
-/// The journal does not know the default branch. Without a brain, the first of these with a landing counts.
+/// Guesses for the default branch, which the journal does not know. If the brain gives no current answer, the manifest
+/// shows the commit of the first of these branches that has a head in the journal.
 const USUAL_BRANCHES: [&str; 2] = ["refs/heads/main", "refs/heads/master"];
 
-/// What the journal and the brain have reported about the work. The default knows nothing.
+/// What the journal and the brain have reported about the work. In the default value, the facts from these sources are
+/// unknown.
 #[derive(Clone, Debug)]
 pub struct Work {
-    /// One for each repository in the caller's scope.
+    /// The garden of each repository in the caller's scopes.
     pub gardens: Vec<RepositoryGarden>,
     facts: Vec<Fact>,
     read_at: Monotonic,
@@ -36,13 +42,14 @@ pub struct Work {
 /// What has gone stale in one repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RepositoryGarden {
-    /// Its name.
+    /// The repository's name.
     pub repository: String,
-    /// The commit of the counts. Empty without a current answer.
+    /// The commit to which the counts refer. Empty if the brain has given no current answer.
     pub commit: String,
     /// The counts.
     pub counts: Garden,
-    /// Why a count is not known. Empty if all are. The brain may have written it: it is data.
+    /// Why a count is unknown. Empty if all counts are known. This text may come from the brain, so treat it as
+    /// untrusted data.
     pub problem: String,
 }
 
@@ -94,6 +101,7 @@ async fn missions(client: Client) -> Fact {
     fact.with(value, listed.last, None)
 }
 
+/// The fact about the latest release candidate.
 async fn release(client: Client) -> Fact {
     let fact = Fact::unknown("release", "journal");
     let Ok(all) = candidates(&client).await else { return fact };
@@ -118,8 +126,8 @@ fn describe(candidate: &Candidate) -> String {
 async fn repositories(client: Client) -> Vec<(RepositoryGarden, Vec<Fact>)> {
     let begun = Monotonic::now();
     let Ok(rules) = client.in_force().await else { return Vec::new() };
-    let own = client.credentials().identity().name.to_string();
-    let subject = rules.subjects.iter().find(|it| it.subject_id.as_str() == own);
+    let caller = client.credentials().identity().name.to_string();
+    let subject = rules.subjects.iter().find(|it| it.subject_id.as_str() == caller);
     let names = subject.map(|it| rules.repositories_among(&it.scopes)).unwrap_or_default();
     let mut all = Vec::new();
     for batch in names.chunks(REPOSITORIES_PER_READ) {
@@ -137,7 +145,7 @@ async fn repository(client: &Client, name: &Name, within: Duration) -> (Reposito
     of_repository(name.as_str(), answer, landed.ok().flatten())
 }
 
-/// The usual branch with the commit that the journal has on it.
+/// Returns the first of `USUAL_BRANCHES` that has a head in the journal, and that head in hexadecimal.
 async fn landed(client: &Client, repository: &Name) -> Option<(String, String)> {
     for reference in USUAL_BRANCHES {
         let branch = GitRef { repository: repository.clone(), reference: Text::lossy(reference) };
@@ -149,7 +157,8 @@ async fn landed(client: &Client, repository: &Name) -> Option<(String, String)> 
     None
 }
 
-/// The answer with the digest of its snapshot, or why it says nothing about the branch as it is now.
+/// Returns the brain's answer and the digest of its snapshot, if the answer describes the branch as it is now.
+/// Otherwise returns the reason why the answer cannot be used.
 fn current(answer: Result<Answer, Failure>) -> Result<(Answer, Digest), String> {
     let answer = answer.map_err(|it| it.text)?;
     if let Some(lag) = answer.limits.iter().find(|it| it.kind == LimitKind::Lag) {
@@ -164,6 +173,8 @@ fn current(answer: Result<Answer, Failure>) -> Result<(Answer, Digest), String> 
     }
 }
 
+/// Builds the garden and the facts of one repository from the brain's `answer`. `landed` is the branch and the commit
+/// from the journal, which are used only if the brain has no current answer.
 fn of_repository(
     name: &str,
     answer: Result<Answer, Failure>,
@@ -173,6 +184,7 @@ fn of_repository(
     let mut garden = RepositoryGarden { repository: name.to_owned(), ..RepositoryGarden::default() };
     let mut graph = unknown("graph", "brain");
     let mut generation = 0;
+    // The name of the source that tells the repository's commit, and that commit.
     let mut source = landed.map(|(branch, commit)| (format!("journal, {branch}"), commit));
     match current(answer) {
         Ok((answer, snapshot)) => {

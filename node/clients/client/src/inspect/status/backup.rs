@@ -1,4 +1,7 @@
-//! The last backup in the configured folder of this machine, and the backups that other subjects have reported.
+//! Finds out how old the journal's backups are, so that `redlatch status` can warn if there is no recent backup.
+//!
+//! There are two sources: the backup folder in this machine's configuration, and the backups that subjects have
+//! reported to the nodes. The time of a backup is the time at which its *head*, the journal's checkpoint, was signed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,11 +19,11 @@ use crate::inspect::health::Observed;
 use crate::node_status::NODE_TIMEOUT;
 use crate::snapshot::folder::{SignedHead, signed_head};
 
-/// A nightly backup is younger than this, even if one night has failed.
+/// A backup that is older than this is not recent. Nightly backups stay within the limit even if one night fails.
 const AGE_MS_MAX: u64 = 2 * DAY_MS;
 
 /// Tells the nodes about the backup in the configured folder. Returns the time of its head, in milliseconds since 1970.
-/// `None` without a usable backup of the present history.
+/// Returns `None` if the folder has no usable backup of the journal's present history.
 pub async fn report_backup(client: &Client) -> Option<u64> {
     let head = last(client.backup()?, client.genesis.organism_id()).ok().flatten();
     let at_ms = head.filter(|it| it.checkpoint.origin.history >= client.history()).map(|it| it.signed_at_ms);
@@ -29,7 +32,8 @@ pub async fn report_backup(client: &Client) -> Option<u64> {
     at_ms
 }
 
-/// The age of each subject's backup. Leaves out a time in the far future, which would never look old.
+/// The age of each subject's reported backup, in milliseconds. Ignores the time 0, which means no backup, and a time
+/// that is a day or more in the future, because such a backup would never look old.
 pub(super) fn reported(observed: &Observed, now_ms: u64) -> BTreeMap<String, Decimal> {
     let reports = observed.reports.iter().filter(|(_, it)| (1..now_ms + DAY_MS).contains(&it.backup_at_ms));
     reports.map(|(party, it)| (party.clone(), now_ms.saturating_sub(it.backup_at_ms).into())).collect()

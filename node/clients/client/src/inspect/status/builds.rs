@@ -1,4 +1,8 @@
-//! The builds of the services: their alarms, and the hint that a production organism does not check them.
+//! The part of `redlatch status` about the builds of services: git gates, effectors, runners, brains, workers,
+//! reviewers.
+//!
+//! The roster can list the builds that services should run. A service that reports another build gets an *alarm*. A
+//! production organism without such a list gets a hint.
 
 use redlatch_base::Role;
 use redlatch_types::Digest;
@@ -8,7 +12,7 @@ use crate::answer::UnlistedBuild;
 use crate::in_force::InForce;
 use crate::inspect::health::Observed;
 
-/// The services that report a build which their list lacks.
+/// The services that report a build that is not in the roster's list for services.
 pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild> {
     let alarms = observed.reports.iter().filter_map(|(party, report)| {
         let (role, name) = party.split_once('/')?;
@@ -18,7 +22,7 @@ pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild>
             Role::Client => "agent",
             _ => return None,
         };
-        // The text becomes part of a suggested command.
+        // Accept the reported build only if it is a digest, because it becomes part of a suggested command.
         let build = report.binary.as_ref()?.build_id.parse::<Digest>();
         let build_id = build.map_or_else(|_| "unknown".to_owned(), |it| it.to_string());
         let is_unlisted = rules.roster.builds.lacks_service(|| build_id.as_str());
@@ -27,7 +31,8 @@ pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild>
     alarms.collect()
 }
 
-/// Names the command, if the roster could list these builds and does not.
+/// Returns a hint with the command to list the builds of services, if the feature level allows a list and there is
+/// none.
 pub(super) fn hint(rules: &InForce) -> Option<String> {
     let text = "git gates, effectors, runners and brains may run any build. List the executables redlatch, redlatch-runner \
                 and redlatch-brain: redlatch propose builds --service FILE --service FILE --service FILE";

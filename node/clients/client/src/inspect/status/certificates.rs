@@ -1,4 +1,6 @@
-//! Expiry of the TLS certificates of the caller, of the processes that answered, and of those that the leader knows.
+//! The part of `redlatch status` that says when TLS certificates expire.
+//!
+//! It covers the caller's own certificate, those of the parties that have answered, and those that the leader has seen.
 
 use redlatch_base::Role;
 use redlatch_base::validity::{Health, Validity};
@@ -13,7 +15,8 @@ pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
     Some((holder, shown.certificate.clone()?.into()))
 }
 
-/// Adds the certificates that only the leader has seen.
+/// Adds to `known` the certificates from the parties' reports whose holders it does not list yet. These are mostly
+/// certificates that only the leader has seen.
 pub(super) fn add_reported(known: &mut Vec<Certificate>, observed: &Observed, now_ms: u64) {
     let others = observed.reports.iter().filter(|(holder, _)| known.iter().all(|it| it.holder != **holder));
     let others = others.filter_map(|(holder, it)| Some((holder.clone(), Validity::from(it.certificate.clone()?))));
@@ -21,7 +24,8 @@ pub(super) fn add_reported(known: &mut Vec<Certificate>, observed: &Observed, no
     known.extend(judged);
 }
 
-/// Checks each certificate at `now_ms`, in milliseconds since 1970.
+/// Describes each certificate, given as its holder and its validity. The description has a note if the certificate
+/// needs attention at `now_ms`, in milliseconds since 1970.
 pub(super) fn judge(certificates: impl Iterator<Item = (String, Validity)>, now_ms: u64) -> Vec<Certificate> {
     let judged = certificates.map(|(holder, validity)| Certificate {
         holder,

@@ -1,4 +1,7 @@
-//! What the folder of a development organism adds to a status.
+//! Adds to a status the warnings from the trial of a development organism's check.
+//!
+//! `redlatch dev` tries the check on the repository, and stores the result of that *trial* in the organism's folder.
+//! The result is shown only while the constitution still has exactly the check that was tried.
 
 use redlatch_journal::summary::TrialVerdict;
 
@@ -7,7 +10,7 @@ use crate::in_force::InForce;
 use crate::trial_result::{Trial, WARNING};
 
 impl ClientConfig {
-    /// The repository of a check that is still in force, and has failed in its trial.
+    /// If the tried check is still in force and has failed in its trial, returns the name of its repository.
     pub(super) fn repository_with_failed_trial(&self, rules: &InForce) -> Option<String> {
         let trial = self.development_folder().and_then(Trial::stored)?;
         let check = rules.constitution.checks.iter().find(|it| it.digest().to_string() == trial.check)?;
@@ -21,6 +24,7 @@ impl ClientConfig {
         let Some(trial) = self.development_folder().and_then(Trial::stored).filter(is_in_force) else {
             return Vec::new();
         };
+        // The first line of the text states the verdict. Any later line that is a warning has the prefix already.
         let mut lines = trial.text.lines();
         let verdict = lines.next().filter(|_| trial.verdict.is_warning()).map(|it| format!("{WARNING}{it}"));
         verdict.into_iter().chain(lines.filter(|it| it.starts_with(WARNING)).map(str::to_owned)).collect()

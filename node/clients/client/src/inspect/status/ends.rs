@@ -1,4 +1,5 @@
-//! Hints about what ends soon or is not finished: grants, admissions and joinings.
+//! Hints for `redlatch status` about things that end soon, or that are left unfinished: grants that run out or were
+//! lowered by a stop, admissions that expire, and new nodes that have not become voters yet.
 
 use redlatch_base::text::cut_list;
 use redlatch_types::limits::DAY_MS;
@@ -9,8 +10,9 @@ use crate::in_force::InForce;
 
 /// How long before the end of an admission the hint appears.
 const ADMISSION_WARNING_MS: u64 = 30 * DAY_MS;
-/// Most hints about grants, and most about admissions.
+/// At most this many hints about grants are shown, and at most this many about admissions.
 const HINTS_MAX: usize = 10;
+/// The options that a renewal needs if there is no evidence rule.
 const FILES: &str = " --dataset FILE --rollback-plan FILE";
 
 /// One sentence with a command for each thing to do, at state time `now`.
@@ -41,13 +43,14 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
     hints
 }
 
-/// The hints with the earliest ends.
+/// Takes hints with their expiry times, and returns the hints that expire first, cut to `HINTS_MAX`.
 fn earliest(hints: impl Iterator<Item = (u64, String)>) -> Vec<String> {
     let mut hints = Vec::from_iter(hints);
     hints.sort();
     cut_list(hints.into_iter().map(|(_, hint)| hint), HINTS_MAX)
 }
 
+/// The expiry time and a hint for each admission that ends soon or has ended.
 fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = (u64, String)> {
     let subjects = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
     let subjects = subjects.map(|it| (it.subject_id.as_str(), &it.admission_optional));

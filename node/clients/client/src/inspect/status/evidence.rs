@@ -1,4 +1,4 @@
-//! Hints about what the evidence rule of a production organism lacks.
+//! Hints for `redlatch status` about what the evidence rule of a production organism lacks.
 
 use redlatch_types::limits::FOUNDED_RULE_LEVEL;
 
@@ -7,6 +7,7 @@ use crate::in_force::InForce;
 
 /// One sentence with a command for each gap.
 pub(super) fn hints(rules: &InForce) -> Vec<String> {
+    // The words that go before each suggested command if the feature level must be raised first.
     let first = if rules.feature_level < FOUNDED_RULE_LEVEL { "redlatch raise-level, then " } else { "" };
     let Some(rule) = rules.evidence_rule() else {
         return vec![format!(
@@ -20,8 +21,8 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
              rule: {first}redlatch root draft --require-evidence-rule true"
         ));
     }
-    let unbuilt = rule.releases.iter().filter(|it| it.build_optional.is_none());
-    hints.extend(unbuilt.map(|it| {
+    let built_by_agents = rule.releases.iter().filter(|it| it.build_optional.is_none());
+    hints.extend(built_by_agents.map(|it| {
         format!(
             "agents build the release {} themselves. Add builders = 1 to its brief, and run {first}redlatch propose \
              evidence --release FILE",

@@ -1,4 +1,7 @@
-//! What operators should do next after a loss of nodes, and after a recovery.
+//! Hints for `redlatch status`: what operators should do next after a loss of nodes, and after a recovery.
+//!
+//! A recovery is an act of the root. It begins a new *history* of the journal, with the next number, and stops
+//! everything until persons reset.
 
 use redlatch_types::event::{Ground, GroundCause};
 
@@ -8,15 +11,15 @@ pub(super) struct Situation<'a> {
     pub(super) voters: usize,
     /// How many of them answer, without those that have missed a recovery.
     pub(super) answering: usize,
-    /// The history of the journal.
+    /// The number of the journal's present history.
     pub(super) history: u64,
-    /// The act of the root that began the history. `None` in the first one.
+    /// The number of the root's act that began this history. `None` if there has been no recovery.
     pub(super) begun_by: Option<u64>,
-    /// What is frozen, and why. Empty if no node shows it.
+    /// The stops in force. Also empty if no node has reported them.
     pub(super) grounds: &'a [Ground],
     /// The folder with the backups, if it is known.
     pub(super) folder: Option<String>,
-    /// The history of the last backup, if it is known.
+    /// The number of the history that the last backup contains, if a backup is known.
     pub(super) backed_up: Option<u64>,
 }
 
@@ -36,8 +39,8 @@ impl Situation<'_> {
             return hints;
         };
         let mut causes = self.grounds.iter().map(|it| &it.cause);
-        let is_frozen = causes.any(|it| *it == GroundCause::RootAct(act));
-        if is_frozen {
+        let is_frozen_by_recovery = causes.any(|it| *it == GroundCause::RootAct(act));
+        if is_frozen_by_recovery {
             let is_red = |it: &&Ground| !matches!(it.cause, GroundCause::RootAct(_));
             let stopped = match self.grounds.iter().filter(is_red).count() {
                 0 => "everything is stopped since the recovery".to_owned(),
@@ -50,8 +53,9 @@ impl Situation<'_> {
         }
         let has_backup = match self.backed_up {
             Some(history) => history >= self.history,
-            // Another machine may have one. Remind of it until people open the organism again.
-            None => !is_frozen,
+            // This machine knows no backup, but another machine may have one. So ask for a backup only until persons
+            // have ended the recovery's stop.
+            None => !is_frozen_by_recovery,
         };
         if !has_backup {
             hints.push(format!(

@@ -1,6 +1,10 @@
 //! Answers the three daily questions in plain words: can we land, what waits for whom, and what is stopped.
 //!
-//! Nothing here is proven. A fact that no node has sent reads as unknown, and never as yes or as nothing.
+//! `redlatch status` shows these answers to people. A *ground* is one stop in force, and a *reset* is the proposal to
+//! end stops. Wherever a function takes `only`, that is the name of the organism's only repository, which the answers
+//! then leave out. It is `None` if there are several repositories.
+//!
+//! The facts are not verified. If no node has sent a fact, the answer says "unknown", and never "yes" or "nothing".
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +27,7 @@ use crate::govern::red::show::verdict_of;
 use crate::in_force::InForce;
 use crate::inspect::health::NODES_HAVE_STOP;
 
-/// How long the nodes may take for what the status itself does not have.
+/// How long the nodes may take for the details that the status lacks, such as waiting intents and the reasons of stops.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most lines of one list.
 const LINES_MAX: usize = 6;
@@ -44,7 +48,7 @@ pub struct Overview {
     pub waiting: Vec<String>,
     /// What is stopped, why, and how to go on.
     pub stops: Vec<String>,
-    /// Whether `redlatch dev` has ended. The status then has no other news.
+    /// Whether `redlatch dev` has ended. If so, the answers say only how to start it again.
     pub has_dev_ended: bool,
 }
 
@@ -57,7 +61,8 @@ impl Client {
     /// Like [`Client::status`], with the answers for people.
     ///
     /// # Errors
-    /// [`Failure`] as from [`Client::status`]. A failure of any further call is a part of the answer.
+    /// [`Failure`] as from [`Client::status`]. If a call for further details fails, the answer says that these details
+    /// are unknown.
     pub async fn overview(&self) -> Result<Overview, Failure> {
         let (status, rules) = self.status_with_rules().await?;
         if self.has_dev_ended()
@@ -84,11 +89,13 @@ impl Client {
 #[derive(Default)]
 struct Repositories {
     names: BTreeSet<String>,
+    /// The scopes of all stops in force.
     stopped: Vec<RedScope>,
+    /// Whether the mode makes persons decide every landing.
     needs_persons: bool,
-    /// Where no agent has a usable grant to land, as after a reset.
+    /// The repositories in which no agent has a usable grant to land, as after a reset.
     without_grant: BTreeSet<String>,
-    /// Where the check has failed in the trial of `redlatch dev`.
+    /// The repository whose check has failed in the trial of `redlatch dev`.
     failing: Option<String>,
 }
 
@@ -105,7 +112,7 @@ impl Repositories {
         }
     }
 
-    /// The name of the only repository. The answers leave it out.
+    /// The name of the repository, if there is exactly one.
     fn only(&self) -> Option<&str> {
         self.names.first().filter(|_| self.names.len() == 1).map(String::as_str)
     }
@@ -119,7 +126,7 @@ impl Repositories {
     }
 }
 
-/// Whether any subject can use a grant to land in this repository at state time `now`.
+/// Whether any subject can use a grant to land without a person in this repository at state time `now`.
 fn has_grant(rules: &InForce, repository: &Name, now: u64) -> bool {
     rules.grants.iter().any(|(grant, _)| {
         alone_from(ActionClass::Land).is_some_and(|(tier, _)| grant.max_tier >= tier)
@@ -129,20 +136,23 @@ fn has_grant(rules: &InForce, repository: &Name, now: u64) -> bool {
     })
 }
 
+/// The text of a problem, followed by its next step.
 fn with_next(problem: &Problem) -> String {
     escape::line(&format!("{}. {}", problem.text, problem.next))
 }
 
+/// Answers "can we land?". Repositories with the same answer share a line, and the causes of outages follow.
 fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
     let outages = Vec::from_iter(status.problems.iter().filter(|it| it.effect == Effect::Unavailable));
     let causes = outages.iter().copied().map(with_next);
+    // The answer is a plain "no" if the rules are unknown, or if an outage is not limited to one repository.
     let Some(repositories) = repositories.filter(|_| outages.iter().all(|it| !it.repository.is_empty())) else {
         return std::iter::once("no".to_owned()).chain(causes).collect();
     };
     if repositories.names.is_empty() {
         return vec!["no: no repository is connected".to_owned()];
     }
-    // Each answer, and the words that connect it to the names of its repositories.
+    // Returns the answer for one repository, and the words that go between that answer and a list of repositories.
     let answer = |name: &str| {
         if repositories.is_stopped(name) {
             ("no, a stop blocks landings", " in")
@@ -176,7 +186,8 @@ async fn in_time<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
     world::timeout(DETAILS_TIMEOUT, call).await.ok()?.ok()
 }
 
-/// What waits, and the command that approves a proposal to end all stops, if one waits.
+/// Returns the lines that answer "what waits for whom?". If a proposal to end all stops is waiting, also returns the
+/// command that approves it.
 async fn fetch_waiting(
     client: &Client,
     status: &Status,
@@ -190,21 +201,22 @@ async fn fetch_waiting(
         futures::join!(in_time(client.intents()), in_time(client.queue()), fetch_missions(client));
     let intents = intents.map(|it| it.answer);
     let kind = client.genesis.kind;
-    let numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));
-    let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &numbers));
+    let ground_numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));
+    let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &ground_numbers));
     let reset = reset.map(|it| command_for_person(kind, format!("redlatch approve {}", short(&it.intent))));
     (waiting(intents, queue.map(|it| it.entries), missions, kind, only), reset)
 }
 
-/// Whether the intent is a reset that waits for persons, and lists all these stop grounds.
+/// Whether the intent is a reset that waits for persons, and that would end all grounds with these numbers.
 fn would_end_all(intent: &LiveIntent, numbers: &[String]) -> bool {
+    // The description of a reset begins like "clear ground 1, 2;".
     let listed = intent.change.strip_prefix("clear ground ").and_then(|it| it.split_once(';'));
     intent.waits_for_persons()
         && intent.action == "reset_frozen"
         && listed.is_some_and(|(listed, _)| numbers.iter().all(|number| listed.split(", ").any(|it| it == number)))
 }
 
-/// One line for each mission that waits for persons.
+/// One line for each mission that waits for persons. `None` if no node lists the missions in time.
 async fn fetch_missions(client: &Client) -> Option<Vec<String>> {
     let mut missions = in_time(client.nodes.missions(None, client.left())).await?.missions;
     missions.retain(|it| matches!(it.next.as_str(), "confirm" | "judge" | "unready"));
@@ -219,7 +231,8 @@ async fn fetch_missions(client: &Client) -> Option<Vec<String>> {
     Some(lines.collect())
 }
 
-/// Says who can give the `missing` answers.
+/// Says in words who must still answer, such as "anna or ben". `names` are the persons who can answer, and may be empty
+/// if they are unknown. `missing` is the number of answers that are still needed.
 fn persons(names: &[String], missing: usize) -> String {
     match (names, missing) {
         ([], 0 | 1) => "a person".to_owned(),
@@ -273,7 +286,10 @@ fn request_line(entry: &QueueEntry, only: Option<&str>) -> String {
     format!("{} {wish}; request {} {state}", entry.agent, short(&entry.request))
 }
 
-/// Lists what persons must decide before the other requests. A part is `None` if no node has sent it.
+/// Lists what waits: first the intents and missions that persons must decide, then the other landing requests.
+///
+/// `intents`, `requests` or `missions` is `None` if no node has sent that list. A last line then says that it is
+/// unknown.
 fn waiting(
     intents: Option<LiveIntents>,
     requests: Option<Vec<QueueEntry>>,
@@ -289,6 +305,7 @@ fn waiting(
     let intents = intents.map(|it| it.intents).unwrap_or_default();
     let decisions = Vec::from_iter(intents.iter().rev().filter(|it| it.waits_for_persons()));
     let mut requests = requests.unwrap_or_default();
+    // Leave out a request whose intent is already listed as a decision.
     requests.retain(|request| decisions.iter().all(|it| request.intent.as_ref() != Some(&it.intent)));
     let mut lines = Vec::from_iter(decisions.iter().map(|it| decision_line(it, kind, only)));
     lines.extend(missions.unwrap_or_default());
@@ -305,6 +322,7 @@ fn waiting(
 struct Grounds {
     /// One line for each stop: what it covers, and why.
     lines: Vec<String>,
+    /// The scopes of all these stops, as text.
     scopes: Vec<String>,
 }
 
@@ -317,7 +335,7 @@ impl Grounds {
     }
 }
 
-/// `None` without the rules.
+/// Describes the stops in force, and asks the nodes for their reasons. Returns `None` if the rules are unknown.
 async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Grounds> {
     let rules = rules?;
     let causes = join_all(rules.grounds.iter().take(LINES_MAX).map(|it| fetch_cause(client, rules, it))).await;
@@ -362,7 +380,8 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
     Some(format!("{by}: \"{}\"", escape::prose(&words).replace('"', "'")))
 }
 
-/// `reset` is the command that approves a waiting proposal to end all stops.
+/// Answers "what is stopped?". `grounds` is `None` if the rules are unknown. `reset` is the command that approves a
+/// waiting proposal to end all stops, if there is such a proposal.
 fn stops(status: &Status, grounds: Option<Grounds>, reset: Option<String>) -> Vec<String> {
     let has_rules = grounds.is_some();
     let grounds = grounds.unwrap_or_default();

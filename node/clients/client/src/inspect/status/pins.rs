@@ -1,5 +1,5 @@
-//! What the sentinel and the actuator say they run, compared with the roster. The roster pins their keys, builds and
-//! policies: it lists the only ones that are allowed.
+//! Asks the sentinel and the actuator which build and policy they run, and compares the answers with the roster, for
+//! `redlatch status`. The roster *pins* their keys, builds and policies: it lists the only ones that are allowed.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use crate::answer::{Pinned, Pins};
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// Asks both at the same time, each for at most `within`. Also returns their certificates, with the holders' names.
+/// Asks the sentinel and the actuator at the same time, each for at most `within`. Returns how each compares with its
+/// pins, and their certificates with the holders' names.
 pub(super) async fn ask(client: &Client, within: Duration) -> (Vec<Pinned>, Vec<(String, Validity)>) {
     let roster = client.rosters().roster();
     let (sentinel, actuator) = futures::join!(
@@ -45,15 +46,15 @@ async fn ask_party(
             (silent, None)
         }
         Ok(met) => {
-            let differs = met.runs_as.check(party, client.genesis.kind).err();
+            let mismatch = met.runs_as.check(party, client.genesis.kind).err();
             let holder = link.map_or_else(|_| name.clone(), |it| it.peer().short());
             let pinned = Pinned {
                 name,
                 pins,
                 build_id: Some(met.runs_as.build.to_string()),
                 policy: Some(met.runs_as.policy.to_string()),
-                as_pinned: Some(differs.is_none()),
-                note: differs.map_or_else(String::new, |it| it.to_string()),
+                as_pinned: Some(mismatch.is_none()),
+                note: mismatch.map_or_else(String::new, |it| it.to_string()),
             };
             (pinned, met.certificate.map(|it| (holder, it)))
         }

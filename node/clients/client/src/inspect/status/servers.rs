@@ -1,4 +1,7 @@
-//! Finds the seats that share a server. They have the same host in their addresses.
+//! Finds the seats that share a server, for `redlatch status`.
+//!
+//! A *seat* is a party of the roster: a node, a verifier, the sentinel or the actuator. Seats share a server if their
+//! addresses have the same host.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +9,10 @@ use redlatch_types::records::{AdmissionV1, RosterV1};
 
 use crate::config::ClientConfig;
 
-/// The seats of each host that has several. An admitted address overrides a configured one, because seats move.
+/// Maps each host that has several seats to these seats.
+///
+/// The address in a seat's admission overrides the address in the client's configuration, because a seat can move to
+/// another host.
 pub(super) fn shared(config: &ClientConfig, roster: &RosterV1) -> BTreeMap<String, Vec<String>> {
     let mut servers: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut add = |party: String, admission: Option<&AdmissionV1>, configured: Option<&String>| {

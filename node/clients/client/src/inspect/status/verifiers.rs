@@ -1,4 +1,6 @@
-//! Which verifiers answer. One missing verifier stops nothing, so nothing else shows it.
+//! Finds out which verifiers answer, for `redlatch status`.
+//!
+//! The organism keeps working with three of its four verifiers, so the loss of one would otherwise go unnoticed.
 
 use std::time::Duration;
 
@@ -12,8 +14,8 @@ use tonic::Code;
 use crate::answer::AskedVerifier;
 use crate::client::Client;
 
-/// Asks all verifiers at the same time, each for at most `within`. Returns nothing if the configuration has no address
-/// of a verifier: only operators need them.
+/// Asks all verifiers at the same time, each for at most `within`. Returns an empty list if the configuration has no
+/// addresses of verifiers, which only operators need.
 pub(super) async fn ask(client: &Client, within: Duration) -> Vec<AskedVerifier> {
     if !client.has_verifiers() {
         return Vec::new();
@@ -35,7 +37,7 @@ async fn silence(link: &Link, within: Duration) -> Option<String> {
     let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     match world::timeout(within, verifier.last(v1::LastRequest {})).await {
         Ok(Ok(_)) => None,
-        // An earlier build runs there, which does not know this call.
+        // The verifier runs, but has an earlier build that does not know this call.
         Ok(Err(status)) if status.code() == Code::Unimplemented => None,
         Ok(Err(status)) => Some(status_text(&status)),
         Err(late) => Some(late.to_string()),

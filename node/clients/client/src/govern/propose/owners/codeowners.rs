@@ -1,33 +1,38 @@
-//! Reads a CODEOWNERS file as GitHub does, and maps its accounts, teams and addresses to persons. Pure.
+//! Converts a CODEOWNERS file into owner rules, for `redlatch propose owners`. This module does no I/O.
 //!
-//! A line that GitHub skips gets a warning. A line that GitHub obeys is never dropped, because its files would then
-//! lose their owners.
+//! It reads the file as GitHub does, and maps each *handle* (an account, a team or an email address) to persons.
+//!
+//! A line that GitHub skips is skipped with a warning. A line that GitHub obeys is never dropped silently, because its
+//! files would then lose their owners. If such a line cannot be converted, it is reported as *unmapped*, and the caller
+//! refuses the import.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
 use redlatch_types::{Name, SubjectId};
 
-/// The persons behind each name of the forge. The names are in lower case, because forges ignore their case.
+/// Maps each handle to its persons. The handles are in lower case, because forges ignore their case.
 pub(super) struct Handles(BTreeMap<String, Vec<SubjectId>>);
 
-/// What a file says.
+/// The result of reading a CODEOWNERS file.
 #[derive(Default)]
 pub(super) struct Import {
     pub(super) rules: Vec<OwnerRule>,
     pub(super) warnings: Vec<String>,
-    /// The names and patterns that have no counterpart, each with its first line. With any, the rules are incomplete.
+    /// The handles, patterns and GitLab sections that could not be converted, each with the number of the line where it
+    /// first occurs. If this list is not empty, `rules` is incomplete.
     pub(super) unmapped: Vec<String>,
 }
 
 impl Handles {
-    /// `@anna` is the person `anna`, unless a mapping such as `@anna=ben,cleo` says otherwise.
+    /// Builds the map. `@anna` means the person `anna`, unless a mapping such as `@anna=ben,cleo` says otherwise.
     pub(super) fn new(persons: Vec<SubjectId>, mappings: &[String]) -> Result<Handles, String> {
         let mut handles: BTreeMap<String, Vec<SubjectId>> = BTreeMap::new();
         for person in persons {
             handles.entry(format!("@{person}").to_lowercase()).or_default().push(person);
         }
-        // Two persons whose names differ only in case need a mapping.
+        // If the names of two persons differ only in case, their handle is ambiguous. Drop it, so that it needs a
+        // mapping.
         handles.retain(|_, namesakes| namesakes.len() == 1);
         let mut mapped: BTreeMap<String, Vec<SubjectId>> = BTreeMap::new();
         for mapping in mappings {
@@ -48,14 +53,16 @@ fn is_handle(word: &str) -> bool {
     word.split_once('@').is_some_and(|(_, name)| !name.is_empty())
 }
 
-/// The rules of a file, in its order. Each needs `approvals` of its owners, or all if it has fewer.
+/// Converts each line of the file into a rule, in the file's order. A rule needs the approval of `approvals` owners, or
+/// of all its owners if it has fewer than that.
 pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) -> Import {
     let mut import = Import::default();
-    let mut unknown = BTreeSet::new();
+    let mut reported_handles = BTreeSet::new();
     for (number, line) in (1_u64..).zip(text.trim_start_matches('\u{feff}').lines()) {
         let words = words(line);
         let Some((pattern, names)) = words.split_first() else { continue };
-        // On GitLab, the bare paths below such a heading have its owners.
+        // A line such as `[Section] @team` is a heading of GitLab. The paths below it inherit its owners, so skipping
+        // the line would lose owners.
         if pattern.trim_start_matches('^').starts_with('[') && words.iter().any(|it| it.ends_with(']')) {
             import.unmapped.push(format!("a section of GitLab (line {number}; name the owners in each line)"));
             continue;
@@ -71,17 +78,17 @@ pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) 
             continue;
         };
         let mut persons = BTreeSet::new();
-        let mut is_complete = true;
+        let mut are_all_mapped = true;
         for name in names {
             let members = handles.0.get(&name.to_lowercase());
-            is_complete &= members.is_some();
-            if members.is_none() && unknown.insert(name.to_lowercase()) {
+            are_all_mapped &= members.is_some();
+            if members.is_none() && reported_handles.insert(name.to_lowercase()) {
                 import.unmapped.push(format!("{name} (line {number})"));
             }
             persons.extend(members.into_iter().flatten().cloned());
         }
         rule.owners = Owners::new(approvals.min(persons.len() as u64), persons);
-        if is_complete && !names.is_empty() && rule.owners.approvals < approvals {
+        if are_all_mapped && !names.is_empty() && rule.owners.approvals < approvals {
             import.warnings.push(format!("line {number} has too few persons, so {pattern} needs {}", rule.owners));
         }
         import.rules.push(rule);
@@ -107,7 +114,7 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// Why GitHub skips a line.
+/// Returns the reason why GitHub would skip a line with this pattern and these owners, or `None` if it obeys the line.
 fn syntax_flaw(pattern: &str, names: &[String]) -> Option<String> {
     if pattern.starts_with('!') || pattern.starts_with("\\#") {
         Some("a pattern cannot begin with ! or an escaped #".to_owned())
