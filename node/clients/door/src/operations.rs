@@ -1,4 +1,7 @@
-//! What the operations of the catalog do.
+//! The code behind each tool that an agent can call over MCP or REST.
+//!
+//! Such a tool is called an operation, and `catalog.rs` lists them all. Each submodule has the operations of one topic.
+//! This file has only `wait`, because that operation serves landings, missions and guarded calls alike.
 
 pub(crate) mod brain;
 pub(crate) mod call;
@@ -38,6 +41,7 @@ pub(crate) enum Awaited {
     Call(Called),
 }
 
+/// The operation `wait`. Waits for a limited time for the one landing, mission or guarded call that the arguments name.
 pub(crate) async fn wait(door: Arc<Door>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
     match (wait.landing, wait.mission, wait.call) {
         (None, None, Some(intent)) => {

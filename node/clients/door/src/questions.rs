@@ -1,6 +1,10 @@
-//! The open requests to the brain. A request goes on after its call has answered `waiting`, and a repeat joins it.
+//! Keeps an agent's requests to the brain running in the background, for `operations/brain.rs`.
 //!
-//! One request runs at a time, so that several of them do not each begin the first ingest.
+//! A request can take longer than one call of a tool may. The call then answers `waiting`, and the request goes on.
+//! If the agent repeats the call, the repeat waits for the same request. A request is *open* until a call has fetched
+//! its answer, and a `Question` is one open request.
+//!
+//! Only one request runs at a time. Otherwise several requests could each begin to index the repository.
 //! The agent sees each open request as a job. Cancelling the job kills the brain's program.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,15 +17,16 @@ use redlatch_client::brain::model::{Answer, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
 use tokio::sync::{Notify, watch};
 
-/// How the ids of these jobs begin. The service's ids are numbers.
+/// The first character of the job id of an open request. The jobs of the brain's service have plain numbers as ids.
 pub(crate) const ID_PREFIX: char = 'q';
 /// Most requests that run, or whose answer no call has fetched.
 const OPEN_MAX: usize = 64;
-/// How long the answer of a query waits for a repeat. Later the clone may have other commits.
+/// How long the answer to a read-only request is kept for a repeat. After that, the clone may have other commits.
 const KEPT: Duration = Duration::from_secs(60);
 const MAY_BE_STALE: &str = "your earlier call began this answer: if you have changed files since, ask again";
 
 type Outcome = Result<Answer, Failure>;
+/// Holds `None` until the request ends, and then the time of its end and its outcome.
 type Ending = watch::Receiver<Option<(Monotonic, Outcome)>>;
 
 struct Question {
@@ -29,6 +34,7 @@ struct Question {
     request: Request,
     ending: Ending,
     opened: Monotonic,
+    /// When the request got its turn, and began to run.
     started: Arc<OnceLock<Monotonic>>,
     stop: Arc<Notify>,
     is_cancelled: bool,
@@ -43,11 +49,12 @@ impl Question {
         matches!(self.request, Request::Remember(_) | Request::Apply(_))
     }
 
-    /// A repeat of a write must not have a second effect.
+    /// Whether the request stays open. A write does not expire, because its repeat must not write a second time.
     fn is_kept(&self) -> bool {
         self.is_write() || self.ended().is_none_or(|at| at.elapsed() < KEPT)
     }
 
+    /// Whether a call with `request` can use this question's answer.
     fn answers(&self, request: &Request) -> bool {
         self.request == *request && !self.is_cancelled
     }
@@ -78,12 +85,15 @@ impl Question {
 #[derive(Default)]
 pub(crate) struct Questions {
     open: Mutex<Vec<Question>>,
+    /// How many requests have been opened so far. It numbers the jobs.
     count: AtomicU64,
+    /// Locked by the one request that is running.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Questions {
-    /// Starts `work`, unless the same request is open. Returns `None` if it has not ended after `wait`.
+    /// Starts `work`, unless the same request is open, and waits for the answer. Returns `None` if the request has not
+    /// ended after `wait`.
     pub(crate) async fn ask(
         &self,
         request: &Request,
@@ -100,7 +110,8 @@ impl Questions {
         let lost = || Failure::new(ExitCode::Indeterminate, "the request has ended abnormally");
         let (_, outcome) = ended.ok_or_else(lost)?;
         let mut answer = outcome?;
-        // A second run could be as slow as the first, so the agent would never get an answer.
+        // The files may have changed since the first call. Warn the agent, but do not run the request again: a second
+        // run could be as slow as the first, so the agent would never get an answer.
         if is_repeat {
             answer.limits.insert(0, Limit { kind: LimitKind::Lag, text: MAY_BE_STALE.to_owned() });
         }
@@ -137,6 +148,8 @@ impl Questions {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the `Ending` of the same open request, or else opens the request and spawns `work`. If too many requests
+    /// are open, drops the oldest one that has ended, and fails if none has ended.
     fn join(&self, request: &Request, work: impl Future<Output = Outcome> + Send + 'static) -> Result<Ending, Failure> {
         let mut open = self.open();
         open.retain(Question::is_kept);

@@ -1,4 +1,7 @@
-//! What every operation answers: the state, the next step, and apart from both, what others have written.
+//! The form of the reply that an agent gets from every tool, over MCP and REST.
+//!
+//! A reply has a state, and advice on what to do next (`next`). Only redlatch writes these two, so the agent can trust
+//! them. Text that others may have written, such as a log or a comment, goes only into the `untrusted_` members.
 
 use redlatch_client::answer::Failed;
 use redlatch_client::{ExitCode, Failure, FailureCause};
@@ -6,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// Longest text of a failure.
+/// The length to which the text of a failure is shortened.
 const TEXT_CHARS_MAX: usize = 4_000;
 
 /// The members of a JSON object.
@@ -54,7 +57,7 @@ impl Next {
         Next { text: text.to_owned(), tool: None, arguments: None }
     }
 
-    /// Names a call. Leaves out the arguments that are null or false.
+    /// Returns the advice to call `tool` with `arguments`. Leaves out the arguments that are null or false.
     pub(crate) fn call(text: &str, tool: &str, arguments: Value) -> Next {
         let mut arguments = arguments.as_object().cloned().unwrap_or_default();
         arguments.retain(|_, it| !it.is_null() && *it != Value::Bool(false));
@@ -89,7 +92,7 @@ impl<D> Reply<D> {
         }
     }
 
-    /// Whether the same call may have another answer later.
+    /// Whether the call has failed with an outage or an unknown outcome. A repeat may then get a different answer.
     pub(crate) fn is_interrupted(&self) -> bool {
         self.code.is_some() && matches!(self.state, State::Unavailable | State::Unknown)
     }
@@ -97,14 +100,15 @@ impl<D> Reply<D> {
 
 impl<D> From<Failure> for Reply<D> {
     fn from(failure: Failure) -> Reply<D> {
-        // The agent must read every comment of a person. The journal bounds them.
+        // The text of a decline is not shortened, because the agent must read every comment of a person. The journal
+        // limits the size of those comments.
         let is_declined = failure.cause == Some(FailureCause::Declined);
         let state = match failure.code {
             ExitCode::Unavailable => State::Unavailable,
             ExitCode::Indeterminate => State::Unknown,
             ExitCode::Ok | ExitCode::Error | ExitCode::Usage | ExitCode::Refused => State::Refused,
         };
-        // A git remote can write the hint too.
+        // The hint goes into the untrusted text too, because a git remote may have written it.
         let hint = failure.hint.as_ref().map(|it| format!("\nhint: {it}"));
         let text = failure.text.clone() + &hint.unwrap_or_default();
         Reply {
@@ -117,7 +121,8 @@ impl<D> From<Failure> for Reply<D> {
     }
 }
 
-/// Keeps the first line, which has the cause, and the end, where a log says what has failed.
+/// Cuts the middle out of a text that is longer than `chars_max`. Keeps the start, whose first line gives the cause,
+/// and the end, where a log says what has failed.
 pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     let chars: Vec<char> = text.chars().collect();
     if chars.len() <= chars_max {

@@ -1,4 +1,7 @@
-//! `redlatch serve`: the catalog over HTTP, as one agent.
+//! `redlatch serve`: offers the agent's tools (the *catalog*) as a REST API.
+//!
+//! The server signs with one agent's key, so every caller that has the access token acts as that agent. This file
+//! starts the server. `guard` checks the headers of each request, and `routes` answers the request.
 
 mod guard;
 mod openapi;
@@ -53,6 +56,7 @@ impl Serve {
     /// # Errors
     /// [`Failure`] if the configuration is not an agent's, or if token, certificate or address cannot be used.
     pub async fn run(&self, common: &Common) -> Done {
+        // With `--openapi`, only print the description. Without that option, clap requires a token file.
         let (Some(token_file), false) = (&self.token_file, self.openapi) else {
             return output::write_text(&format!("{:#}\n", openapi::document())).map(|_| 0);
         };

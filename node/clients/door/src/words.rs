@@ -1,4 +1,7 @@
-//! The texts in arguments. Each type accepts exactly what the pattern in its schema says.
+//! The checked string types (*words*) in the arguments of the agent's tools, such as a key, an id or a git name.
+//!
+//! Each type is checked when the arguments are deserialized. It accepts exactly the strings that match the pattern in
+//! its JSON schema. A `Key` is an idempotency key: a repeat with the same key finds the first request.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -13,6 +16,7 @@ use serde::{Deserialize, Serialize};
 /// How a generated key begins.
 const GENERATED: &str = "auto:";
 
+/// Defines a string type from its name, the pattern for its schema, and a function that accepts the same strings.
 macro_rules! word {
     ($(#[$about:meta])* $name:ident, $pattern:literal, $accepts:expr) => {
         $(#[$about])*
@@ -99,7 +103,7 @@ impl Key {
         self.0.starts_with(GENERATED)
     }
 
-    /// The same key always leads to the same command in the journal.
+    /// Derives the event id from the key, so that the journal recognizes a repeat with this key as the same command.
     pub(crate) fn event_id(&self) -> EventId {
         EventId(Digest::of_parts(&[b"redlatch/v1/door-key\0", self.0.as_bytes()]))
     }

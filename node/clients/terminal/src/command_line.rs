@@ -1,4 +1,8 @@
-//! The digests that earlier versions took of a command line. A command that repeats their event id must match them.
+//! Records the parsed command line, mainly to recognize a command that an earlier version of the tool has sent.
+//!
+//! A user can repeat a command with `--event-id`. The repeat must ask for the same thing as the first command, and a
+//! stored digest of the request shows whether it does. Earlier versions computed that digest from the command line, in
+//! two different ways. This file computes both digests, so that a repeat still matches after an upgrade.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -22,7 +26,7 @@ pub struct CommandLine {
     /// The subcommands, and all their arguments with their defaults. To keep matching the digests of
     /// older builds, leave out an option that is added later, unless the user gave it.
     with_defaults: Vec<Part>,
-    /// Whether it has the event id of an earlier command.
+    /// Whether the user gave `--event-id`, to repeat an earlier command.
     is_repeat: bool,
     /// Whether the command has the option `--event-id`.
     accepts_event_id: bool,
@@ -86,7 +90,7 @@ impl CommandLine {
     /// The digests that earlier versions stored for this command line. Empty if it repeats no earlier command.
     pub fn digests(&self) -> Vec<Digest> {
         let contents = [&self.given, &self.with_defaults].into_iter().filter(|_| self.is_repeat);
-        // The command itself reports a file that cannot be read.
+        // A digest fails if an argument's file cannot be read. Skip that digest: the command itself reports the file.
         contents.filter_map(|it| digest_of(it).ok()).collect()
     }
 }

@@ -1,4 +1,8 @@
-//! The options that every command accepts, and the client that they configure.
+//! The options that every command accepts, and the client that they configure. Commands also print their answers and
+//! failures through these options.
+//!
+//! The options or the environment usually say which organism to use. Otherwise the tool uses the *recorded* organism:
+//! the development organism whose folder `redlatch dev` has noted in the current git clone.
 
 use std::path::{Path, PathBuf};
 use std::process;
@@ -78,8 +82,8 @@ impl Common {
         self.config.is_some() || self.dir.is_some() || is_configured_by_variable()
     }
 
-    /// Uses the organism that the current clone records, unless an option or a variable names one. A stale record fails
-    /// only the commands that need a client.
+    /// Selects the recorded organism, unless an option or a variable names an organism. If the clone's record is stale,
+    /// the failure is kept for later, so that only commands that need a client fail.
     pub fn use_recorded_organism(&mut self) {
         if !self.names_organism() {
             let clone = CloneRecord::around(Path::new("."));
@@ -89,7 +93,8 @@ impl Common {
         }
     }
 
-    /// Says once which organism the clone has found, because the user may have forgotten `--config`.
+    /// Tells the user which recorded organism is in use, because the user may have forgotten `--config`. Prints the
+    /// note at most once in a process.
     pub fn name_recorded_organism(&self) {
         static NOTE: Once = Once::new();
         if let Some(Ok(folder)) = &self.recorded {
@@ -100,7 +105,8 @@ impl Common {
         }
     }
 
-    /// The client with the file in `--config`, or with the file of `--as` (default: `subject`) in `--dir`. Asks no node.
+    /// Opens a client, without asking any node. Its configuration is the file in `--config`, or else a subject's file
+    /// in the folder `--dir`. `--as` chooses that subject, and `subject` is the default.
     ///
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
@@ -133,7 +139,8 @@ impl Common {
         };
         let mut sources = Sources::of_process(file.as_deref(), RESERVED)?;
         if self.config.is_none() && self.dir.is_some() {
-            // The working directory may belong to another party and have files with the same names.
+            // Resolve relative paths only from the configuration file's folder. The working directory may belong to
+            // another party, and have files with the same names.
             sources = sources.relative_to_file();
         }
         Ok(config::load(&sources)?)
@@ -198,6 +205,8 @@ impl Common {
         shown.report()
     }
 
+    /// Improves the failure's hint. Adds `--dir` to the suggested commands and, during an outage, may add how to start
+    /// the organism.
     fn with_dir(&self, failure: &Failure) -> Failure {
         let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
         let failure = Failure { hint, ..failure.clone() };
@@ -210,13 +219,13 @@ impl Common {
         failure
     }
 
-    /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The
-    /// variable for this option and the record of a clone need no repetition.
+    /// Adds `--dir` to each command for missions, landings, releases and calls that `text` suggests, because the reader
+    /// works in several shells. Adds nothing if the folder comes from `REDLATCH_DIR` or from the clone's record.
     pub fn repeat_dir(&self, text: &str) -> String {
         self.repeat_dir_in(text, &["mission", "land", "release", "effect wait", "effect actions"])
     }
 
-    /// Like [`Common::repeat_dir`], for these commands.
+    /// Like [`Common::repeat_dir`], but for the subcommands in `commands`.
     pub fn repeat_dir_in(&self, text: &str, commands: &[&str]) -> String {
         let variable = environment::text("REDLATCH_DIR");
         let dir = self.dir.as_ref().filter(|_| self.recorded.is_none()).and_then(|it| it.to_str());
@@ -249,7 +258,7 @@ pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
         real.unwrap_or_else(|_| path.to_owned())
     };
     let current_folder = absolute(folder);
-    // A party that was admitted later has its own copy of the genesis.
+    // The genesis must be in `folder`, or else beside `file`: a party that was admitted later has its own copy there.
     let configured = absolute(configured_folder);
     if configured == current_folder || absolute(file).parent() == Some(&configured) {
         return Ok(());

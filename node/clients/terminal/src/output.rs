@@ -1,4 +1,5 @@
-//! Prints answers: one line of JSON, or aligned text.
+//! Prints what a command has to say. Answers go to standard output, as one line of JSON or as aligned text. Progress
+//! and other notes for people go to standard error.
 //!
 //! The reader may close the pipe early (`redlatch status | head`). That is not an error and does not change the exit
 //! code. Any other write error, such as a full disk, is a failure.
@@ -45,11 +46,11 @@ pub enum Reader {
     Gone,
 }
 
-/// Whether standard output carries a file that the user has named.
-static IS_FILE: AtomicBool = AtomicBool::new(false);
+/// Whether the command writes a file to standard output. Answers then go to standard error.
+static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// Whether the failure of this command is printed as JSON already.
-static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+static HAS_PRINTED_FAILURE: AtomicBool = AtomicBool::new(false);
 
 /// Prints an answer as one line of JSON, or as the text that `table` returns.
 pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
@@ -59,10 +60,10 @@ pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> Str
     })
 }
 
-/// Prints a failure as one line of JSON, unless that has happened. It joins the members of `answer`, so that a reader
-/// still gets one object. Ignores write errors, because standard error also has the failure.
+/// Prints a failure as one line of JSON. Later calls do nothing. The members of `answer` go into the same object, so
+/// that a reader still gets only one object. Ignores write errors, because standard error also has the failure.
 pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
-    if HAS_FAILED.swap(true, Ordering::Relaxed) {
+    if HAS_PRINTED_FAILURE.swap(true, Ordering::Relaxed) {
         return;
     }
     let mut members = Map::new();
@@ -78,7 +79,8 @@ pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
 pub fn refuse(error: &clap::Error) -> ! {
     if error.use_stderr() && asks_for_json(std::env::args_os()) {
         let text = error.to_string();
-        // The usage follows after an empty line. Without a command, the text is the help.
+        // Take only the first paragraph of clap's message, because the usage follows it. If the user gave no command,
+        // the message is the help text, which does not begin with "error: ".
         let cause = text.split("\n\n").next().and_then(|it| it.strip_prefix("error: "));
         let failure = Failure::new(ExitCode::Usage, cause.unwrap_or("a command is missing"));
         print_failure(&failure.hint("run it with --help"), None::<&Failed>);
@@ -95,17 +97,17 @@ pub fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
 }
 
 fn write_answer(text: &str) -> Result<Reader, Failure> {
-    if IS_FILE.load(Ordering::Relaxed) {
+    if IS_STDOUT_RESERVED.load(Ordering::Relaxed) {
         write_result(io::stderr().lock().write_all(text.as_bytes()))
     } else {
         write_text(text)
     }
 }
 
-/// Keeps answers away from a file that the user names, if that file is standard output.
+/// If `path` is standard output, sends all later answers to standard error, so that they do not mix with that file.
 pub fn keep_apart(path: &Path) {
     if matches!(Destination::of(path), Ok(Destination::StandardOutput)) {
-        IS_FILE.store(true, Ordering::Relaxed);
+        IS_STDOUT_RESERVED.store(true, Ordering::Relaxed);
     }
 }
 
@@ -155,12 +157,12 @@ pub async fn reader_gone() {
     // Use a separate thread, because it may wait forever and must not keep the process alive.
     thread::spawn(move || {
         let out = io::stdout();
-        // The system reports a closed end even if no event is requested.
+        // `poll` reports that the other end has closed, even if no event is requested.
         let mut events = [PollFd::new(&out, PollFlags::empty())];
         while poll(&mut events, None) == Err(Errno::INTR) {}
         let _ = sender.send(());
     });
-    // If the thread could not report, the next write notices the closed pipe.
+    // If the thread ends without a message, never resolve. The command's next write will notice a closed pipe.
     if receiver.await.is_err() {
         std::future::pending().await
     }

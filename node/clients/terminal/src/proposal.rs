@@ -1,4 +1,6 @@
-//! Options and output that all commands with a proposal share.
+//! The options and the output that are shared by all commands that propose a change, such as `redlatch propose`.
+//!
+//! This file also has the arguments that describe a subject, for proposals that enrol one or replace its key.
 
 use clap::{Args, FromArgMatches};
 use redlatch_client::answer::Proposed;

@@ -1,4 +1,9 @@
-//! The screen on which a person decides.
+//! Formats the text (the *screen*) that a person reads in a terminal before approving an intent, or before signing an
+//! act of the root.
+//!
+//! The input is a *summary*, in which each line `name: value` is one *fact*. The screen shows the facts that matter
+//! most for the decision first. *Free texts*, which the author wrote and redlatch has not checked, come last, in a
+//! frame.
 //!
 //! ```text
 //!   request: operator wants to end a stop
@@ -10,8 +15,8 @@
 //!   end of the text by operator
 //! ```
 //!
-//! It has every fact of the summary that it gets, in another order. No value can begin a line of its own: a long one
-//! continues on lines that begin with `>`.
+//! The screen reorders the facts, but leaves none out. A long value continues on lines that begin with `>`. So no part
+//! of a value can begin a line, where it would look like another fact.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -21,13 +26,14 @@ use redlatch_client::{Failure, escape};
 use redlatch_types::records::{ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1};
 use rustix::termios::tcgetwinsize;
 
-/// Facts of a summary that decide, in the order on the screen.
+/// The names of the deciding facts: those that matter most for the decision. The screen shows them first, in this
+/// order.
 const FIRST: [&str; 7] = ["proposed by", "action", "what", "argument", "input", "resource", "risk"];
 /// Facts of a summary that are free texts.
 const FREE_TEXTS: [&str; 5] = ["objective", "amended by", "host", "platform", "reason"];
 /// Width of a terminal that does not tell its width.
 const COLUMNS_DEFAULT: usize = 80;
-/// The least width for which lines are broken.
+/// A narrower terminal is treated as if it had this width.
 const COLUMNS_MIN: usize = 20;
 /// Begins the lines on which a fact continues.
 const CONTINUED: &str = "  > ";
@@ -43,13 +49,13 @@ pub fn approval(summary: &str, intent: &SovereignActionIntentV1, approver: &str)
     let executor = executor.map_or("the executor", |it| it.as_str());
     let consequence = consequence(&intent.payload, executor);
     let key = new_key(&intent.payload).map(|key| ("new key", key.location()));
-    let next = ("if enough persons approve", consequence.as_str());
-    let next: Vec<Fact<'_>> = key.into_iter().chain([next]).collect();
+    let if_approved = ("if enough persons approve", consequence.as_str());
+    let effects: Vec<Fact<'_>> = key.into_iter().chain([if_approved]).collect();
     let author = intent.proposer_subject_id.as_str();
     let columns = columns(io::stderr());
     let mut shown = String::new();
     push_wrapped(&mut shown, ("request", &request(author, &intent.payload)), CONTINUED, columns);
-    shown + &of_summary(summary, &next, ("you sign as", approver), author, columns)
+    shown + &of_summary(summary, &effects, ("you sign as", approver), author, columns)
 }
 
 /// What the proposer asks for, in one plain sentence.
@@ -75,10 +81,10 @@ fn request(proposer: &str, payload: &ActionPayload) -> String {
 
 /// The screen for the signature of an act of the root. `summary` lists its terms.
 pub fn root_act(summary: &str, act: &RootActV1, key: &str) -> String {
-    let next = [effect(act)];
+    let effects = [effect(act)];
     let author = "the author of the draft";
     let columns = columns(io::stderr());
-    of_summary(summary, &next, ("signed by", key), author, columns)
+    of_summary(summary, &effects, ("signed by", key), author, columns)
 }
 
 /// What an act of the root does, and when.
@@ -96,7 +102,7 @@ fn effect(act: &RootActV1) -> Fact<'static> {
     ("once it is submitted", effect)
 }
 
-/// Separates the cause of a reset, which a person wrote freely, from the tool's own words.
+/// Splits the fact `what` into the tool's own words and, for a reset, the cause that a person wrote freely.
 pub fn split_cause(what: &str) -> (&str, Option<&str>) {
     match what.split_once("; cause: ") {
         Some((change, cause)) => (change, Some(cause)),
@@ -173,12 +179,12 @@ pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
     }
 }
 
-/// Adds `next` to the deciding facts, and `last` to the others.
-fn of_summary(summary: &str, next: &[Fact<'_>], last: Fact<'_>, author: &str, columns: usize) -> String {
+/// Formats a summary, in this order: its deciding facts, `effects`, its other facts, `signer`, and its free texts.
+fn of_summary(summary: &str, effects: &[Fact<'_>], signer: Fact<'_>, author: &str, columns: usize) -> String {
     let (mut facts, rest, texts) = sorted(summary);
-    facts.extend(next);
+    facts.extend(effects);
     facts.extend(rest);
-    facts.push(last);
+    facts.push(signer);
     let mut shown = String::new();
     for fact in facts {
         push_wrapped(&mut shown, fact, CONTINUED, columns);
@@ -187,14 +193,14 @@ fn of_summary(summary: &str, next: &[Fact<'_>], last: Fact<'_>, author: &str, co
     shown.trim_end().to_owned()
 }
 
-/// The deciding facts of a summary, the other facts, and the free texts. Each line of a summary is one fact.
+/// Splits a summary into three lists: the deciding facts, the other facts, and the free texts.
 pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
     let mut first = Vec::new();
     let mut rest = Vec::new();
     let mut texts = Vec::new();
     for line in summary.lines() {
         let (name, value) = line.split_once(": ").unwrap_or((line, ""));
-        // The changes of an amendment begin with a sign.
+        // In an amendment, the name of a changed fact begins with `+` or `-`.
         if FREE_TEXTS.contains(&name.trim_start_matches(['+', '-', ' '])) {
             texts.push((name, value));
         } else if name == "what" {
@@ -211,8 +217,8 @@ pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
     (first, rest, texts)
 }
 
-/// Appends a fact, broken into lines of at most `columns`. Further lines begin with `indent`. The first line has room
-/// for the same indent.
+/// Appends a fact, broken into lines of at most `columns`. Further lines begin with `indent`. The first line leaves
+/// room for `indent` too, because the caller may already have written it.
 fn push_wrapped(shown: &mut String, (name, value): Fact<'_>, indent: &str, columns: usize) {
     let text = format!("{name}: {}", escape::field(name, value));
     let mut column = indent.len();

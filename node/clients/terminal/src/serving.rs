@@ -1,4 +1,6 @@
-//! What the commands share that serve HTTP to other computers: the options for TLS, the token's file, and the connections.
+//! Shared code of the commands that serve HTTP to other computers, such as `redlatch serve` and the console.
+//!
+//! It has the options for TLS, the file with the access token, and the loop that accepts and limits connections.
 
 pub mod refusals;
 
@@ -34,7 +36,8 @@ use refusals::RefusalLog;
 /// How long a caller may take for the handshake, and for each part of its request.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTIONS_MAX: usize = 256;
-/// A browser opens this many connections, so they do not make its address a busy one.
+/// One browser opens up to this many connections. When a connection must be closed to make room, all addresses with at
+/// most this many connections count as equally busy.
 const BROWSER_CONNECTIONS: usize = 6;
 const HEADER_BYTES_MAX: usize = 16 << 10;
 const TOKEN_CHARS_MIN: usize = 32;
@@ -53,7 +56,7 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// `None` without the options.
+    /// Loads the certificate and its key. Returns `None` if the user has not passed the TLS options.
     ///
     /// # Errors
     /// [`Failure`] if a file cannot be read, or if the two do not belong together.
@@ -93,19 +96,24 @@ fn usage(text: String) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
-/// Serves for ever. Each connection has one request, and ends after `lifetime`. So a slow caller holds its place only for
-/// a while. Logs each connection that is refused before it has a request.
+/// Accepts connections for ever, and passes each request to `answer`. Logs connections with invalid TLS or HTTP.
+///
+/// The number of open connections is limited. Each connection carries one request, and is closed after `lifetime` at
+/// the latest, so that a slow caller cannot occupy it for long.
 pub async fn accept<F: Future<Output = Response> + Send>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
     lifetime: Duration,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> Infallible {
-    accept_fairly(listener, tls, lifetime, usize::MAX, answer).await
+    let never_evict = usize::MAX;
+    accept_fairly(listener, tls, lifetime, never_evict, answer).await
 }
 
-/// Like [`accept`], but with `open_max` open connections, a new one closes the oldest of the busiest address.
-/// So callers that hold connections keep no other caller out. This needs an `open_max` below 256.
+/// Like [`accept`], but callers that hold connections open cannot keep other callers out.
+///
+/// If `open_max` connections are open, a new connection evicts the oldest connection of the address that has the most.
+/// `open_max` must be below 256 for this to work, because no further connection is accepted while 256 are open.
 pub async fn accept_fairly<F: Future<Output = Response> + Send>(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -114,10 +122,10 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> Infallible {
     let mut callers = Callers::default();
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let log = Arc::new(RefusalLog::default());
     loop {
-        let place = Arc::clone(&places).acquire_owned().await;
+        let permit = Arc::clone(&permits).acquire_owned().await;
         let Ok((stream, peer)) = listener.accept().await else {
             world::sleep(ACCEPT_PAUSE).await;
             continue;
@@ -135,7 +143,7 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
                     Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => {
                         Some(format!("TLS has failed: {error}"))
                     }
-                    // A caller that leaves or stays silent has asked for nothing.
+                    // A caller that disconnects or stays silent has asked for nothing, so there is no refusal to log.
                     _ => None,
                 },
             };
@@ -148,7 +156,7 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
                 _ = connection => {}
                 _ = evicted => {}
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -158,10 +166,11 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
 struct Callers(Vec<(IpAddr, oneshot::Sender<()>)>);
 
 impl Callers {
-    /// Counts a connection until the result is dropped. The result completes when the connection must close.
+    /// Registers a new connection, and evicts another one if `open_max` are open. The new connection stays registered
+    /// until the returned receiver is dropped. That receiver resolves when the connection must close.
     fn admit(&mut self, peer: IpAddr, open_max: usize) -> oneshot::Receiver<()> {
         let address = match peer.to_canonical() {
-            // One computer can use all addresses of its /64 network.
+            // One computer can use all addresses of its /64 network, so they count as one address.
             IpAddr::V6(it) => IpAddr::V6(Ipv6Addr::from_bits(it.to_bits() & (u128::MAX << 64))),
             other => other,
         };
@@ -185,7 +194,7 @@ impl Callers {
     }
 }
 
-/// Returns the cause if the caller has sent no valid HTTP.
+/// Answers the one request of a connection. Returns the cause for the log if the caller has sent invalid HTTP.
 async fn serve<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     answer: impl Fn(Request) -> F,
@@ -197,22 +206,24 @@ async fn serve<F: Future<Output = Response>>(
     let mut server = http1::Builder::new();
     server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
     server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
-    // A broken connection concerns only its caller.
+    // Report only parse errors. A broken connection concerns only its caller.
     let error = server.serve_connection(TokioIo::new(stream), service).await.err();
     error.filter(hyper::Error::is_parse).map(|it| it.to_string())
 }
 
-/// What an operator must know about a page that other computers can reach. Each text lacks its subject.
+/// Returns one warning if a page has no login, and one if it has no TLS. Returns none for a loopback address. Each
+/// warning begins with "listens on", so the caller must put words such as "this page" before it.
 pub fn missing_protections(listen: SocketAddr, has_token: bool, has_tls: bool) -> Vec<String> {
-    let lacks = [
+    let protections = [
         (has_token, "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file"),
         (
             has_tls,
             "WITHOUT TLS: the network can read and change all that is sent. Pass --tls-certificate and --tls-key",
         ),
     ];
-    let lacks = lacks.into_iter().filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
-    lacks.map(|(_, text)| format!("listens on {listen} {text}")).collect()
+    let is_loopback = listen.ip().to_canonical().is_loopback();
+    let missing = protections.into_iter().filter(|(is_present, _)| !is_present && !is_loopback);
+    missing.map(|(_, text)| format!("listens on {listen} {text}")).collect()
 }
 
 #[cfg(test)]

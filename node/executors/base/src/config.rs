@@ -1,4 +1,10 @@
-//! Builds a gate from its configuration file.
+//! Builds a gate from its configuration file, `gate.toml`.
+//!
+//! Here a *gate* is the part of any executor that asks the nodes and the actuator whether an action may happen. The git
+//! hooks, the relay and the effector each load one at their start, and services reload it from time to time.
+//!
+//! The gate's *state folder* stores the rosters and subjects that the gate has learned. It also has the gate's *state*:
+//! a locked database with the *open claims*, which are claimed actions whose outcome is not reported yet.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,7 +33,8 @@ use super::subjects;
 /// Timeout for following roster changes, for a gate that does not know its own subject yet.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An empty file in the state folder. It says that the last process that has opened the state has left no open claim.
+/// Name of an empty file in the state folder. If the file exists, the state has no open claim. Opening the state
+/// removes the file, and `note_settled` creates it again.
 const SETTLED: &str = "settled";
 
 /// A gate, with everything else that was read from its configuration.
@@ -67,7 +74,7 @@ impl Host for GateHost {
 }
 
 impl LoadedGate {
-    /// Loads a gate that handles pushes. It must not be revoked.
+    /// Loads a gate that handles pushes. Fails if the gate's own subject is revoked.
     ///
     /// # Errors
     /// [`Failure`] for the first missing or inconsistent setting.
@@ -77,7 +84,8 @@ impl LoadedGate {
         Ok(loaded)
     }
 
-    /// Loads a gate and follows the roster, to settle earlier pushes and rollbacks. A revoked gate may still roll back.
+    /// Loads a gate and follows the roster, to settle earlier pushes and rollbacks. Unlike `load`, this accepts a
+    /// revoked gate, because such a gate may still roll back.
     pub async fn open(path: &Path) -> Result<LoadedGate, Failure> {
         let mut loaded = LoadedGate::read(path).await?;
         loaded.gate.catch_up().await?;
@@ -89,7 +97,8 @@ impl LoadedGate {
         &self.subjects
     }
 
-    /// Asks the nodes for the current subjects. A majority must agree. Stores the answer.
+    /// Asks the nodes for the current subjects, and stores the answer. A majority must agree. Returns the subjects that
+    /// are not revoked.
     ///
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers. [`GateError::Failed`] if the answer cannot be stored, or if
@@ -119,18 +128,20 @@ impl LoadedGate {
         open_state(&self.state, wait).await
     }
 
-    /// Notes that the state, which the caller holds, has no open claim.
+    /// Records that the state has no open claim. `_held` proves that the caller holds the state's lock.
     pub fn note_settled(&self, _held: &GateState<RedbStore>) {
-        // Without the file, the next push opens the state.
+        // A failure is harmless: without the file, the next push opens the state and looks for itself.
         let _ = std::fs::File::create(self.state.join(SETTLED));
     }
 
-    /// Whether the state is known to have no open claim. Opening it takes six syncs. No landing relies on this answer.
+    /// Whether the state is known to have no open claim. This lets a caller avoid opening the state, which takes six
+    /// disk syncs. No landing relies on this answer.
     pub fn is_settled(&self) -> bool {
         self.state.join(SETTLED).exists()
     }
 
-    /// Reads the configuration and all its files. Asks the nodes only if the gate does not know its own subject.
+    /// Reads the configuration and all its files. Asks the nodes only if the stored rosters or subjects do not fit the
+    /// configuration, for example if the gate does not know its own subject.
     async fn read(path: &Path) -> Result<LoadedGate, Failure> {
         let config = read(path)?;
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();
@@ -175,6 +186,7 @@ impl LoadedGate {
             },
             host: Box::new(GateHost { state: config.state.clone(), genesis: genesis.clone() }),
         })?;
+        // The configured addresses may be those of a later roster.
         if gate.check_addresses().is_err() {
             gate.catch_up().await?;
         }
@@ -243,7 +255,8 @@ pub async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbS
     GateState::hold(open, wait).await
 }
 
-/// The digests of the files from which a gate is loaded. While they are the same, a service can keep its gate.
+/// Returns the digest of each file from which a gate is loaded, or `None` for an unreadable file. As long as these
+/// digests stay the same, a service need not reload its gate.
 pub fn file_digests(path: &Path) -> Result<Vec<Option<Digest>>, Failure> {
     let GateConfig { state, genesis, policy, signing_key, tls, .. } = read(path)?;
     let stored = [redlatch_client::rosters::FILE, subjects::FILE].map(|it| state.join(it));
@@ -262,7 +275,7 @@ async fn follow_rosters(
     redlatch_client::rosters::keep(&config.state, genesis, rosters)
 }
 
-/// The failure of a gate whose trust policy may be for a later roster, if no node shows later ones.
+/// Adds the context to a failure to fetch later rosters: the trust policy fits none of the stored rosters.
 fn no_known_roster(failure: Failure) -> Failure {
     Failure {
         text: format!(
@@ -280,7 +293,7 @@ async fn learn_subjects(
     dialer: &Dialer,
     rosters: &mut RosterChain,
 ) -> Result<Subjects, Failure> {
-    let unknown = |failure: Failure| Failure {
+    let with_context = |failure: Failure| Failure {
         text: format!(
             "the genesis enrols no executor for this repository with this signing_key, \
              and the nodes did not show later executors: {}",
@@ -289,18 +302,19 @@ async fn learn_subjects(
         ..failure
     };
     let followed = follow_rosters(config, genesis, dialer, rosters).await;
-    followed.map_err(unknown)?;
+    followed.map_err(with_context)?;
     let roster = rosters.roster();
     let nodes = Nodes::of_roster(dialer, roster, &config.nodes)?;
     let voters: Vec<&str> = roster.voters().map(|it| it.name.as_str()).collect();
     let names = voters.iter().copied();
     let within = Duration::from_millis(config.deadline_ms);
     let agreed = redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
-    let agreed = agreed.map_err(|few| unknown(few.to_gate_error(voters.len(), "who is enrolled").into()))?;
+    let agreed =
+        agreed.map_err(|too_few| with_context(too_few.to_gate_error(voters.len(), "who is enrolled").into()))?;
     subjects::keep(&config.state, genesis, agreed.subjects.values())
 }
 
-/// Reads the file and makes every path relative to its folder.
+/// Reads and checks the configuration file. Resolves its relative paths from the file's folder.
 pub fn read(path: &Path) -> Result<GateConfig, Failure> {
     let mut config: GateConfig = config::load(&Sources::none().file(path))?;
     let folder = path.parent().unwrap_or(Path::new(""));

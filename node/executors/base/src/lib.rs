@@ -1,4 +1,5 @@
-//! `redlatch-executor`: what the git hooks, the relay and the effector share. Each of the three runs a gate.
+//! `redlatch-executor`: what the git hooks, the relay and the effector share. Each of these three executors
+//! runs a *gate*: the code that asks the nodes and the actuator whether an action may happen.
 //!
 //! ```text
 //!   gate.toml ──config──▶ LoadedGate ──service──▶ rounds, reloads, diagnostics

@@ -1,4 +1,7 @@
 //! Builds the archives into which `gate watch` and the relay move the logs of checks.
+//!
+//! At first, each log is a git blob with a ref of its own. An *archive* replaces many such refs by one. It is a commit
+//! whose tree has one file for each log, named by the log's digest.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +12,17 @@ use redlatch_gate::push::LOGS;
 use redlatch_gate::survey::Refs;
 use redlatch_types::Digest;
 
-/// Fewer logs keep their own refs.
+/// Logs are archived only once at least this many of them have refs of their own.
 pub const LOGS_MIN: usize = 10;
 
-/// The author of each archive. Git's search for new objects does not walk commits as old as this.
+/// The author of each archive. The date is 1970, because git's search for new objects does not walk such old commits.
 const AUTHOR: &str = "redlatch <redlatch@localhost> 0 +0000";
 
 /// The blob id of each log, by its digest.
 pub type Blobs = BTreeMap<String, String>;
 
-/// The logs among `refs`, by the ref of their archive. Empty if there are too few.
+/// Returns the logs among `refs` that are due for archiving, grouped by the ref of their archive. The result is empty
+/// if there are fewer than `LOGS_MIN` logs.
 pub fn due(refs: &Refs) -> BTreeMap<String, Blobs> {
     let mut archives: BTreeMap<String, Blobs> = BTreeMap::new();
     for (name, blob) in refs {
@@ -33,8 +37,10 @@ pub fn due(refs: &Refs) -> BTreeMap<String, Blobs> {
     archives
 }
 
-/// Writes an archive with these logs and the other `entries` of `git ls-tree`, and returns its commit. `git` gets
-/// arguments and an input, and returns one line.
+/// Writes a new version of an archive, and returns the id of its commit.
+///
+/// `entries` is the output of `git ls-tree` for the archive so far, and `blobs` has the logs to add. The function `git`
+/// runs git with the given arguments and standard input, and returns one line of output.
 pub fn write_archive(
     entries: &str,
     blobs: &Blobs,

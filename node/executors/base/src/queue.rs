@@ -1,4 +1,8 @@
-//! The loop in which `gate watch` and the relay carry landing requests.
+//! Runs the landing queue of one repository, in `gate watch` and in the relay.
+//!
+//! To *carry* a landing request is to take it through its steps: build the commit, ask for checks, freeze the intent
+//! and move the ref. The client library's `Carrier` does that, and this file keeps it running. Two more loops run
+//! beside it: one publishes receipts, and one reports the service's health to the nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,8 +23,11 @@ use crate::{config, receipts};
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Carries the requests of a repository until `stopped`, and finishes a running move first. It has a thread of its own,
-/// so that git delays no rollback. Another thread publishes the receipts meanwhile.
+/// Carries the requests of a repository until `stopped` resolves. If a ref is being moved then, that move finishes
+/// first.
+///
+/// The work runs on a thread of its own, so that waiting for git delays no rollback. Another thread publishes the
+/// receipts meanwhile.
 pub async fn carry(
     config: PathBuf,
     repository: Name,
@@ -30,7 +37,7 @@ pub async fn carry(
     carry_and_report(config, repository, Faults::default(), open, stopped).await;
 }
 
-/// Like [`carry`]. The service's reports to the nodes also have these faults.
+/// Like [`carry`], and includes `faults` in the service's reports to the nodes.
 pub async fn carry_and_report(
     config: PathBuf,
     repository: Name,
@@ -45,14 +52,16 @@ pub async fn carry_and_report(
     let open_again = open.clone();
     let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again, &caught_up).await);
     let requests = on_own_thread(async move || until(stopped, rounds(&config, &repository, open)).await);
+    // `reports` and `receipts` never end by themselves, so all three loops end with `requests`.
     until(requests, until(reports, receipts)).await;
 }
 
-/// Keeps telling the nodes how this service is. `caught_up_at` is when it last had no receipt to publish.
+/// Reports this service's faults to the nodes at regular intervals. Never returns. `caught_up_at` is the last time at
+/// which all receipts were published.
 async fn report(config: PathBuf, repository: Name, faults: Faults, caught_up_at: watch::Receiver<Monotonic>) {
     let mut client = None;
     loop {
-        // The rounds log a configuration that cannot be read.
+        // If the configuration cannot be read, keep the previous client. `rounds` logs that error.
         client = config::client(&config).ok().or(client);
         let opened_at = Monotonic::now();
         while opened_at.elapsed() < RELOAD_INTERVAL {
@@ -74,6 +83,7 @@ pub async fn on_own_thread(work: impl AsyncFnOnce() + Send + 'static) {
     world::blocking(move || runtime.block_on(until(dropped, work()))).await;
 }
 
+/// Runs `work` until it finishes, or until `end` resolves.
 async fn until(end: impl Future, work: impl Future<Output = ()>) {
     tokio::select! {
         biased;
@@ -82,6 +92,8 @@ async fn until(end: impl Future, work: impl Future<Output = ()>) {
     }
 }
 
+/// Runs the carrier for ever. Each round opens the repository and reads the configuration again. A fault is logged only
+/// if it differs from the previous round's fault.
 async fn rounds(config: &Path, repository: &Name, mut open: impl FnMut() -> Result<GatedRepository, GateError>) {
     let mut carrier = Carrier::new(repository.clone());
     let mut last_fault = String::new();

@@ -1,4 +1,6 @@
 //! The loop in which `gate watch` and the relay publish receipts for `redlatch audit`.
+//!
+//! To *publish* a receipt is to commit it to a special ref of the repository, from which an auditor can fetch it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,14 +18,14 @@ use tokio::sync::watch;
 
 use crate::config;
 
-/// Pause between two looks at the journal. The landings of this time share one commit.
+/// Pause between two reads of the journal. The receipts of all landings during one pause go into one commit.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the ref is checked for damage, and the gate's files and the login of a forge are read again.
+/// How often the receipts' ref is checked for damage, and the gate's files and the login of a forge are read again.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the published receipts may lag without a warning.
 const LAG_MAX: Duration = Duration::from_secs(120);
 
-/// The warning, if the publisher has not caught up for too long.
+/// Returns a warning if the publisher has been behind the journal for longer than `LAG_MAX`.
 pub(crate) fn lag(repository: &str, since_caught_up: Duration) -> Option<v1::Fault> {
     (since_caught_up > LAG_MAX).then(|| v1::Fault {
         repository: repository.to_owned(),
@@ -33,7 +35,9 @@ pub(crate) fn lag(repository: &str, since_caught_up: Duration) -> Option<v1::Fau
     })
 }
 
-/// Publishes without end. It does not lock the gate's state, so it delays no landing and no rollback.
+/// Publishes receipts, and never returns. Sends the time to `caught_up` whenever all receipts are published.
+///
+/// This loop does not lock the gate's state, so it delays no landing and no rollback.
 pub(crate) async fn publish(
     config: &Path,
     repository: &Name,

@@ -1,4 +1,7 @@
-//! The gate's alarms: its reports to the sentinel, and the text about moved refs.
+//! Lets `gate watch` and the relay raise an alarm if refs can move, or have moved, without the gate.
+//!
+//! The gate reports one signal to the sentinel, named `gate/REPOSITORY`. The value 0 means that all is well, 1 is a
+//! warning, and 2 is an alarm, for which the sentinel may order a stop.
 
 use std::time::Duration;
 
@@ -49,8 +52,12 @@ impl Sentinel {
         Ok(Some(Sentinel { link: dialer.channel(address, &peer)?, signal: signal.map_err(|error| wrong(&error))? }))
     }
 
-    /// Reports [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. Then reports `value`, and at least 1
-    /// while a ref differs. A lasting alarm would forbid the reset, which persons need before they can adopt the head.
+    /// Reports the gate's signal. `moved` lists the refs that have moved without the gate. `signalled` is the list from
+    /// the previous report, and this call updates it.
+    ///
+    /// If `moved` has a new entry, first reports [`BYPASSED`]. Then always reports `value`, raised to at least 1 if
+    /// `moved` is not empty. So each move raises the alarm only once. A lasting alarm would prevent the reset, and
+    /// persons must reset before they can adopt the ref's new head.
     pub async fn report(
         &self,
         value: i64,

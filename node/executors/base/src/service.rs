@@ -1,5 +1,8 @@
-//! The shell of the services that carry out what the journal has committed: `gate watch`, the relay and the effector.
-//! The relay and the effector also share their loop:
+//! What the long-running executors have in common: `gate watch`, the relay and the effector.
+//!
+//! The `Shell` is the frame around such a service, and has nothing to do with a Unix shell. It serves health checks and
+//! metrics, notifies the supervisor, and passes on SIGHUP. The relay and the effector also share their main loop,
+//! `Rounds`. In each *round*, the service asks the nodes for work, and handles it.
 //!
 //! ```text
 //!   twice a second ─▶ one round ─▶ readiness        every minute, or SIGHUP ─▶ the gate's files and the roster again
@@ -20,7 +23,7 @@ use tokio::sync::watch;
 
 pub use crate::config::LoadedGate;
 
-/// Pause between two questions for work.
+/// Pause after a round that has succeeded.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a round that has failed.
 pub const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -29,7 +32,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The signals and the diagnostics of one process.
 pub struct Shell {
-    /// Its readiness and its metrics.
+    /// The readiness and the metrics of the process.
     pub diagnostics: Diagnostics,
     hangup: Signal,
     reloads: watch::Sender<()>,
@@ -46,12 +49,12 @@ impl Shell {
         Ok(Shell { diagnostics: Diagnostics::default(), hangup, reloads: watch::Sender::new(()) })
     }
 
-    /// A loop for a loaded gate. `/readyz` shows it under the name `part`.
+    /// Creates a loop for a loaded gate. `/readyz` shows the loop's health under the name `part`.
     pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
         self.handle().rounds(part, config, loaded)
     }
 
-    /// A handle that adds loops while the shell serves.
+    /// Returns a handle with which the caller can still add loops after `serve` has consumed the shell.
     pub fn handle(&self) -> ShellHandle {
         ShellHandle { diagnostics: self.diagnostics.clone(), reloads: self.reloads.subscribe() }
     }
@@ -121,10 +124,11 @@ impl ShellHandle {
     }
 }
 
-/// Keeps telling the nodes the build of an effector. Never returns.
+/// Reports to the nodes, again and again, which build of redlatch the effector runs. Never returns.
 pub async fn report_build(config: &Path) {
     loop {
-        // Each new client has the present certificate. The rounds log a configuration that cannot be read.
+        // Open a new client each time, so that it has the current certificate. If the configuration cannot be read,
+        // only wait: `Rounds::reload` logs that error.
         match crate::config::client(config) {
             Ok(client) => client.report_build_and_wait().await,
             Err(_) => world::sleep(RETRY_PAUSE).await,
@@ -132,6 +136,7 @@ pub async fn report_build(config: &Path) {
     }
 }
 
+/// Resolves when the channel closes, which happens when the shell is dropped.
 async fn closed(mut reloads: watch::Receiver<()>) {
     while reloads.changed().await.is_ok() {}
 }
@@ -165,7 +170,8 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Repeats `round` until the shell ends. Its second argument says whether the gate was just read again.
+    /// Repeats `round` until the shell ends. The second argument of `round` says whether a reload of the gate was due
+    /// just before this round.
     pub async fn repeat(
         mut self,
         mut loaded: LoadedGate,
@@ -193,7 +199,8 @@ impl Rounds {
         closed(self.reloads.clone())
     }
 
-    /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
+    /// Reads the gate's files and the roster again, if a minute has passed or a SIGHUP has arrived. Returns whether a
+    /// reload was due. If the reload fails, `loaded` stays as it is.
     pub async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
         self.is_signalled = self.reloads.has_changed().unwrap_or(false);
         let is_due = self.is_signalled || self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL);

@@ -5,8 +5,8 @@
 //!   genesis ─▶ stored changes ─▶ Subjects ─▶ answer of a majority of the nodes ─▶ stored, if it is new
 //! ```
 //!
-//! So a revoked subject stays revoked while no node answers, and a gate that was enrolled after the genesis knows its
-//! name.
+//! Because of this file, a revoked subject stays revoked even while no node answers. A gate that was enrolled after the
+//! genesis also finds its own name here.
 
 use std::path::Path;
 
@@ -58,7 +58,7 @@ pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failu
     Ok(subjects)
 }
 
-/// Stores the answer of a majority durably. Returns all stored subjects.
+/// Durably stores the subjects on which a majority of the nodes has `agreed`. Returns all known subjects.
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written.
@@ -70,7 +70,8 @@ pub(super) fn keep<'a>(
     file::create_private_folder(folder)?;
     let _held = rosters::lock(&folder.join(LOCK))?;
     let mut subjects = read(folder, genesis)?;
-    if !subjects.take(agreed) {
+    let has_changed = subjects.take(agreed);
+    if !has_changed {
         return Ok(subjects);
     }
     let changed = subjects.all().filter(|it| !genesis.subjects.contains(it));

@@ -1,6 +1,9 @@
-//! Reads the operator's files: the definitions with their scripts, and the credentials.
+//! Reads the files that the effector's operator has written: the definitions with their scripts, and the credentials.
 //!
-//! Each use reads them again. So an edit needs no restart, and a call never runs by a definition that is gone.
+//! An *action* is a named command that agents can ask the effector to run, and a *call* is one such request. The
+//! action's *definition* is a TOML table that gives its command, arguments and credentials.
+//!
+//! The files are read again for each use. So an edit needs no restart, and a call never uses a removed definition.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -19,7 +22,7 @@ use crate::definition::Definition;
 pub(crate) const FILE: &str = "effector.toml";
 /// Most bytes of a file with definitions, or of a script.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// A shorter credential cannot be masked: the masks would show what it is.
+/// A shorter credential cannot be masked in a program's output: the places of the masks would reveal the credential.
 const CREDENTIAL_BYTES_MIN: usize = 8;
 
 /// The content of [`FILE`].
@@ -56,9 +59,10 @@ struct DefinitionsFile {
 #[derive(Clone, Debug)]
 pub(crate) struct Action {
     pub(crate) definition: Definition,
-    /// The content of each file that a word such as `./publish.sh` names, by that word.
+    /// The content of each script, by the word of the command that names the script, such as `./publish.sh`.
     pub(crate) scripts: BTreeMap<String, Vec<u8>>,
-    /// What persons read. It has every setting, and the digest of each script.
+    /// The definition as persons read it before they approve a call. It has every setting, and the digest of each
+    /// script.
     pub(crate) text: String,
 }
 
@@ -91,7 +95,7 @@ impl Action {
         Ok(Action { definition, scripts, text })
     }
 
-    /// The digest that a call freezes.
+    /// The digest of the definition and its scripts. A call's intent contains it, and so fixes what will run.
     pub(crate) fn digest(&self) -> Digest {
         Digest::of(self.text.as_bytes())
     }
@@ -118,19 +122,20 @@ impl EffectorConfig {
                 }
             }
         }
+        // An input with `kept_by` is a file that an earlier call has left. The action of that call must keep a file.
         for (name, action) in &actions {
-            let keeps = |earlier: &str| {
+            let keeps_a_file = |earlier: &str| {
                 actions.iter().any(|(name, it)| name.as_str() == earlier && it.definition.keeps.is_some())
             };
-            let mut earlier = action.definition.inputs.values().filter_map(|it| it.kept_by.as_deref());
-            if let Some(earlier) = earlier.find(|it| !keeps(it)) {
+            let mut earlier_actions = action.definition.inputs.values().filter_map(|it| it.kept_by.as_deref());
+            if let Some(earlier) = earlier_actions.find(|it| !keeps_a_file(it)) {
                 return Err(format!("action {name}: `kept_by` names {earlier}, which is no action with `keeps`"));
             }
         }
         Ok(actions)
     }
 
-    /// The files with definitions. Scripts lie beside the target of a link.
+    /// Returns the files with definitions. Resolves symbolic links, because scripts are beside a link's target.
     fn definition_files(&self) -> Result<Vec<PathBuf>, FileError> {
         let resolved = |path: &Path| path.canonicalize().map_err(FileError::io("read", path));
         if !self.actions.is_dir() {

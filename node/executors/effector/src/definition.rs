@@ -1,4 +1,11 @@
-//! The definition of one action, and what it accepts. Pure.
+//! The definition of one action, which is a command that the effector can run. This file does no I/O.
+//!
+//! The operator writes the definition in TOML. This file checks it for mistakes, and checks each call against it: once
+//! before the agent proposes the call, and again before the call runs. A *frozen* call is the call as its intent has
+//! it.
+//!
+//! A command is a list of *words*, and a word `{name}` is a *placeholder* for an argument or an input file. An action
+//! with a resource below `releases/` is special: agents do not call it, and it runs only to promote a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +18,7 @@ use serde_json::{Map, Value};
 
 /// Longest time limit of a program.
 const SECONDS_MAX: u64 = 24 * 60 * 60;
-/// What a word may contain besides ASCII letters and digits. No shell gives these a meaning.
+/// What an argument of the type `word` may contain besides ASCII letters and digits. None of it is special to a shell.
 const WORD_SIGNS: &str = "._-+/@:=,";
 /// The placeholders of an action that promotes a release.
 const RELEASE_WORDS: [&str; 5] = ["channel", "commit", "files", "manifest", "version"];
@@ -111,7 +118,8 @@ pub(crate) struct Argument {
     default: Option<String>,
 }
 
-/// Reads `3` like `"3"`, so both give the same digest. A fraction needs quotes: `1.10` would lose a digit.
+/// Reads an argument's `default` as text, so that `3` and `"3"` give the definition the same digest. Refuses a fraction
+/// without quotes, because `1.10` would become `1.1`.
 fn as_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     match toml::Value::deserialize(deserializer)? {
         toml::Value::String(text) => Ok(Some(text)),
@@ -149,7 +157,7 @@ fn usual_bytes() -> u64 {
 }
 
 impl Argument {
-    /// What it accepts, for people.
+    /// Describes for people which values this argument accepts.
     fn accepts(&self) -> String {
         let kind = match self.kind {
             _ if !self.one_of.is_empty() => format!("one of {}", self.one_of.join(", ")),
@@ -162,7 +170,7 @@ impl Argument {
         kind + &self.default.as_ref().map(|it| format!("; default: {it}")).unwrap_or_default()
     }
 
-    /// The value as a tool gets it. `None` if the argument does not accept it.
+    /// Parses `text` into the JSON value that an MCP tool gets. Returns `None` if this argument does not accept `text`.
     fn read(&self, text: &str) -> Option<Value> {
         let is_word = !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it));
         let is_listed = self.one_of.iter().any(|it| it == text);
@@ -182,7 +190,8 @@ pub(crate) fn placeholder(word: &str) -> Option<&str> {
     word.strip_prefix('{')?.strip_suffix('}').filter(|it| is_parameter_name(it))
 }
 
-/// The seconds of a time such as `30d`, if the journal can remember a call for so long.
+/// Converts a time such as `30d` to seconds. Returns `None` if the time is malformed, zero, or longer than the journal
+/// can remember a call.
 fn seconds(time: &str) -> Option<u64> {
     let mut units = [('s', 1), ('m', 60), ('h', 60 * 60), ('d', 24 * 60 * 60)].into_iter();
     let seconds = units.find_map(|(unit, length)| time.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(length));
@@ -198,20 +207,21 @@ fn is_variable(name: &str) -> bool {
 }
 
 impl Definition {
-    /// The release that the action promotes. No call reaches such an action.
+    /// Returns the name of the release that this action promotes, or `None` for an ordinary action. Agents cannot call
+    /// an action that promotes a release.
     pub(crate) fn release(&self) -> Option<&str> {
         self.resource.strip_prefix(RELEASES)
     }
 
-    /// Finds the first mistake of the operator.
+    /// Checks the definition. The error describes the operator's first mistake.
     pub(crate) fn check(&self) -> Result<(), String> {
         let names = || self.arguments.keys().chain(self.inputs.keys());
         let files = || self.inputs.values().map(|it| &it.file).chain(&self.keeps);
         let mut defaults = self.arguments.iter().filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
-        let is_known = self.resource.starts_with(CALLS) || self.release().is_some();
+        let has_valid_prefix = self.resource.starts_with(CALLS) || self.release().is_some();
         let mistakes = [
             (
-                !is_known || Text::new(&self.resource).is_err(),
+                !has_valid_prefix || Text::new(&self.resource).is_err(),
                 "`resource` must be a path that begins with calls/ or releases/, such as calls/npm/app",
             ),
             (self.command.is_empty(), "`command` is empty"),
@@ -245,7 +255,7 @@ impl Definition {
         self.check_placeholders()
     }
 
-    /// What a checked definition says about repeats.
+    /// Returns the rule for repeated calls. The definition must have passed `check`.
     pub(crate) fn repeat_rule(&self) -> RepeatRule {
         let identified_by = BTreeSet::from_iter(&self.identified_by).into_iter().cloned().collect();
         match self.once_within.as_deref().and_then(seconds) {
@@ -255,7 +265,7 @@ impl Definition {
         }
     }
 
-    /// Whether calls reach the action, and it has no rule about their repeats.
+    /// Whether agents can call this action, although it sets neither `once_within` nor `repeatable`.
     pub(crate) fn lacks_repeat_rule(&self) -> bool {
         self.release().is_none() && self.repeat_rule() == RepeatRule::Unstated
     }
@@ -303,27 +313,29 @@ impl Definition {
         Ok(())
     }
 
-    /// What each argument accepts, for people. An input that an earlier call has left is named by an argument.
+    /// Describes for people what each argument accepts. An input with `kept_by` counts as an argument too: its value is
+    /// the intent of the earlier call that has left the file.
     pub(crate) fn accepted_arguments(&self) -> BTreeMap<&str, String> {
-        let earlier = self.inputs.iter().filter_map(|(name, it)| {
+        let kept_inputs = self.inputs.iter().filter_map(|(name, it)| {
             Some((name.as_str(), format!("the intent of a finished call of {}", it.kept_by.as_ref()?)))
         });
-        self.arguments.iter().map(|(name, it)| (name.as_str(), it.accepts())).chain(earlier).collect()
+        self.arguments.iter().map(|(name, it)| (name.as_str(), it.accepts())).chain(kept_inputs).collect()
     }
 
-    /// The value of an argument as the call freezes it.
+    /// Checks the value of an argument, and returns it in the normal form that the call's intent stores.
     fn value(&self, name: &str, text: &str) -> Result<Text, String> {
         let Some(accepted) = self.accepted_arguments().remove(name) else {
             return Err(format!("the action has no argument {name:?}"));
         };
         let value = match self.arguments.get(name) {
             Some(argument) => argument.read(text),
+            // `name` is an input with `kept_by`, so the value is the intent of an earlier call.
             None => text.parse::<IntentDigest>().ok().map(|it| it.to_string().into()),
         };
         let value = match value.ok_or_else(|| format!("{name} must be {accepted}"))? {
             Value::String(text) => text,
             mut other => {
-                // Another order of an object's members must not make a new call.
+                // Sort the members, so that the same object in another order still counts as a repeat.
                 if self.once_within.is_some() {
                     other.sort_all_objects();
                 }
@@ -336,7 +348,7 @@ impl Definition {
         Text::new(&value).map_err(|error| format!("{name}: {error}"))
     }
 
-    /// All arguments of a call, with the defaults.
+    /// Checks the `given` arguments of a call, and returns them together with the defaults of the missing ones.
     pub(crate) fn values<'a>(
         &self,
         given: impl Iterator<Item = (&'a str, &'a str)>,
@@ -357,16 +369,19 @@ impl Definition {
         Ok(values)
     }
 
-    /// Checks a frozen call. Its proposer may have built it without this effector.
+    /// Checks a frozen call on the resource `path` against this definition. The checks before the proposal are not
+    /// enough, because the proposer may have built the call without asking this effector.
     pub(crate) fn check_call(&self, path: &str, call: &CallV1) -> Result<(), String> {
-        // The journal permits no call on a channel, so this is a promotion, whose words come from its manifest.
+        // The path `releases/NAME/CHANNEL` is a release's channel. The journal permits no ordinary call on a channel,
+        // so this is a promotion. Its arguments come from the release's manifest, and need no check here.
         if self.release().is_some() && path.rsplit_once('/').is_some_and(|(it, _)| it == self.resource) {
             return Ok(());
         }
         if path != self.resource {
             return Err(format!("the action's resource is {}, and the call names another one", self.resource));
         }
-        // The journal believes the call's rule. Below feature level 11, a call cannot say that it is repeatable.
+        // The journal applies the repeat rule that the call states, so that rule must match the definition. The one
+        // exception: below feature level 11, a call cannot state that it is repeatable, so it may state no rule.
         let stated = call.repeat_rule();
         if stated != self.repeat_rule() && !(self.repeatable && stated == RepeatRule::Unstated) {
             return Err("the call has another rule about repeats than the definition".to_owned());
@@ -385,7 +400,7 @@ impl Definition {
         Ok(())
     }
 
-    /// The arguments of a checked call, as its tool gets them.
+    /// Returns the arguments of a checked call as the members of the JSON object that the MCP tool gets.
     pub(crate) fn members(&self, call: &CallV1) -> Map<String, Value> {
         let member = |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
         self.arguments.iter().filter_map(member).collect()

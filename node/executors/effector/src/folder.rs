@@ -1,4 +1,7 @@
-//! The files in the effector's state folder.
+//! Stores the inputs, working folders and results of calls in the effector's state folder.
+//!
+//! A caller *stages* an input file by uploading it before it proposes the call. A *kept* file is a file that a call's
+//! program has left, and that a later call can use as its input.
 //!
 //! ```text
 //!   inputs/SUBJECT/DIGEST   what a caller has staged       work/…   the private folder of each running call
@@ -20,8 +23,8 @@ use tempfile::TempDir;
 use crate::actions::to_text;
 use artifacts::Artifacts;
 
-/// How long inputs and results stay.
-const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// How long inputs, results and leftover working folders stay.
+const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Most bytes of one caller's inputs. Each file counts as at least [`FILE_BYTES_MIN`].
 const STAGED_BYTES_MAX: u64 = 1 << 30;
 const FILE_BYTES_MIN: u64 = 256 << 10;
@@ -37,9 +40,9 @@ fn now() -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(world::now_unix_ms())
 }
 
-/// Whether an entry has not changed for [`KEPT`].
+/// Whether an entry has not changed for [`RETENTION`].
 fn is_old(entry: &DirEntry) -> bool {
-    entry.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + KEPT < now())
+    entry.metadata().and_then(|it| it.modified()).is_ok_and(|it| it + RETENTION < now())
 }
 
 /// A file name for a name that may contain a slash.
@@ -53,8 +56,8 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 }
 
 impl Folder {
-    /// The caller holds the lock of the state. The work of an earlier process stays for [`KEPT`], because its program may
-    /// still run.
+    /// Opens the state folder. The caller must hold the state's lock. The working folders of an earlier process are not
+    /// removed here, because their programs may still run. They stay for [`RETENTION`].
     pub(crate) fn new(state: &Path) -> Result<Folder, FileError> {
         let folder = std::path::absolute(state).map_err(FileError::io("find", state))?;
         file::create_private_folder(&folder.join("work"))?;
@@ -78,13 +81,14 @@ impl Folder {
         self.0.join("results").join(intent.to_string()).join(name)
     }
 
-    /// Keeps an input file durably.
+    /// Stores an input file durably, and returns its digest. Fails if the caller's inputs would exceed their quota.
     pub(crate) fn stage(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
         let folder = self.inputs(caller);
         let digest = Digest::of(content);
         let path = folder.join(digest.to_string());
         let others = entries(&folder).filter(|it| it.path() != path).filter_map(|it| it.metadata().ok());
-        if others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>() + content.len() as u64 > STAGED_BYTES_MAX {
+        let used_bytes = others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>();
+        if used_bytes + content.len() as u64 > STAGED_BYTES_MAX {
             return Err(format!("the effector keeps 1 GiB of inputs of {caller} already, each for 7 days"));
         }
         write(&path, content).map_err(to_text)?;
@@ -95,7 +99,7 @@ impl Folder {
         file::read_at_most(&self.inputs(caller).join(digest.to_string()), CALL_INPUT_BYTES_MAX).ok()
     }
 
-    /// Keeps the masked output of a call durably.
+    /// Durably stores the name of a call's proposer, and the call's output, in which credentials are already masked.
     pub(crate) fn put_output(&self, intent: IntentDigest, proposer: &SubjectId, output: &str) -> Result<(), FileError> {
         write(&self.result(intent, "proposer"), proposer.as_str().as_bytes())?;
         write(&self.result(intent, "output"), output.as_bytes())
@@ -121,7 +125,7 @@ impl Folder {
         self.result(intent, &format!("kept.{}", file_name(action)))
     }
 
-    /// Removes what is older than [`KEPT`]. The next call tries again what fails.
+    /// Removes everything that is older than [`RETENTION`]. Ignores errors, because the next cleanup tries again.
     pub(crate) fn remove_old(&self) {
         let inputs = entries(&self.0.join("inputs")).flat_map(|it| entries(&it.path()));
         let folders = ["results", "work"].into_iter().flat_map(|it| entries(&self.0.join(it)));

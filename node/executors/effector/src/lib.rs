@@ -1,5 +1,5 @@
 //! `redlatch-effector`, the command `redlatch effect serve`. It holds credentials, and runs the calls that the journal
-//! has committed.
+//! has committed. A *call* is one run of a command (an *action*) that the effector's operator has defined.
 //!
 //! ```text
 //!   agent ─▶ Stage: arguments checked, inputs kept ─▶ the agent proposes the call ─▶ decision ─▶ COMMIT

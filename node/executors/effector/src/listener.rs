@@ -1,4 +1,8 @@
-//! Answers agents and persons. Nothing here starts a program.
+//! The effector's gRPC service, which answers agents and persons. Nothing here starts a program.
+//!
+//! An agent lists the actions, *stages* a call, and later fetches its output. Staging checks the arguments, stores the
+//! input files, and returns the call in the form that the agent then proposes to the journal. Persons and operators can
+//! also read a call's definition and inputs, so that they can decide on it.
 
 mod releases;
 
@@ -23,7 +27,7 @@ use crate::actions::Action;
 use crate::definition::Definition;
 use crate::programs::Host;
 
-/// The effector answers no caller if it has not heard for this long who is enrolled.
+/// If the list of enrolled subjects is older than this, the effector refuses every caller.
 const SUBJECTS_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The enrolled subjects, and when a majority of the nodes has listed them.
@@ -34,6 +38,7 @@ pub(crate) struct Listener {
     host: Host,
     realm: Name,
     subjects: Arc<RwLock<Listed>>,
+    /// The manifest of the latest candidate of each release in this realm.
     candidates: Arc<RwLock<Vec<ManifestV1>>>,
     /// The runners that may send files, because a build waits for them.
     builders: Arc<RwLock<Vec<SubjectId>>>,
@@ -45,7 +50,7 @@ fn invalid(text: impl Into<String>) -> Status {
     NoAnswer::Invalid.status(text)
 }
 
-fn decides(subject: &ClientIdentityV1) -> bool {
+fn is_person_or_operator(subject: &ClientIdentityV1) -> bool {
     matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
 }
 
@@ -61,18 +66,18 @@ impl Listener {
             .service(ArtifactsServer::new(self.clone()))
     }
 
-    /// Takes the enrolled subjects, for handshakes and for calls.
+    /// Replaces the list of enrolled subjects. Both the TLS handshake and the check of each request use that list.
     pub(crate) fn learn(&self, subjects: Vec<ClientIdentityV1>, credentials: &Credentials) {
         credentials.directory().learn_subjects(AdmittedV1::of_all(&subjects));
         *self.subjects.write().unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
     }
 
-    /// The caller, if it may act in the realm.
+    /// Returns the subject that has sent the request. Refuses a runner, and a subject without this realm as a scope.
     fn caller<T>(&self, request: &Request<T>) -> Result<ClientIdentityV1, Status> {
         self.caller_or(request, |_| false)
     }
 
-    /// Like [`Listener::caller`], but also accepts some other enrolled subjects.
+    /// Like [`Listener::caller`], but also accepts each enrolled subject for which `is_guest` is true.
     fn caller_or<T>(
         &self,
         request: &Request<T>,
@@ -97,7 +102,8 @@ impl Listener {
 
 impl Host {
     fn all_actions(&self) -> Result<BTreeMap<Name, Action>, Status> {
-        // The mistake may quote the operator's files. The readiness has it.
+        // Hide the error from the caller, because it may quote the operator's files. The effector's log and readiness
+        // show it.
         self.config
             .actions()
             .map_err(|_| NoAnswer::Unavailable.status("its definitions have a mistake, which its log names"))
@@ -108,7 +114,8 @@ impl Host {
         found.ok_or_else(|| invalid(format!("there is no action {:?}", Text::lossy(name).as_str())))
     }
 
-    /// Keeps the files that the caller has sent, and finds those that earlier calls have left.
+    /// Returns the name, digest and size of each input of a call. Stores the files that the caller has sent. For an
+    /// input with `kept_by`, looks up the file that the earlier call has left.
     fn stage_inputs(
         &self,
         caller: &ClientIdentityV1,
@@ -116,12 +123,12 @@ impl Host {
         values: &BTreeMap<String, Text>,
         mut files: Vec<v1::NamedFile>,
     ) -> Result<Vec<CallInputV1>, Status> {
-        let sent = Vec::from_iter(
+        let expected = Vec::from_iter(
             definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none()).map(|(name, _)| name.as_str()),
         );
         files.sort_by(|a, b| a.name.cmp(&b.name));
-        if !files.iter().map(|it| it.name.as_str()).eq(sent.iter().copied()) {
-            return Err(invalid(format!("the action needs exactly these input files: [{}]", sent.join(", "))));
+        if !files.iter().map(|it| it.name.as_str()).eq(expected.iter().copied()) {
+            return Err(invalid(format!("the action needs exactly these input files: [{}]", expected.join(", "))));
         }
         let mut inputs = Vec::new();
         let mut files = files.into_iter();
@@ -144,6 +151,7 @@ impl Host {
         Ok(inputs)
     }
 
+    /// Checks a call's arguments and stores its inputs. Returns the call as the agent must propose it.
     fn stage(&self, caller: &ClientIdentityV1, request: v1::StageRequest) -> Result<v1::StageResponse, Status> {
         let (name, action) = self.action(&request.action)?;
         let definition = &action.definition;
@@ -155,11 +163,13 @@ impl Host {
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
         let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 { name: Text::lossy(&name), value });
         let call = CallV1 { action: name, definition_digest: action.digest(), arguments: arguments.collect(), inputs };
-        let call = call.with_repeats(&definition.repeat_rule(), false);
+        let asks_for_second_run = false;
+        let call = call.with_repeats(&definition.repeat_rule(), asks_for_second_run);
         Ok(v1::StageResponse { call: call.to_canonical(), path: definition.resource.clone() })
     }
 }
 
+/// Describes an action for the list that agents see.
 fn listed((name, Action { definition, .. }): (Name, Action)) -> v1::EffectorAction {
     let named = |(name, text): (&str, String)| v1::NamedText { name: name.to_owned(), text };
     let sent = definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none());
@@ -188,7 +198,7 @@ impl Effector for Listener {
     }
 
     async fn definition(&self, request: Request<v1::DefinitionRequest>) -> Answer<v1::DefinitionResponse> {
-        if !decides(&self.caller(&request)?) {
+        if !is_person_or_operator(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read definitions"));
         }
         let (_, action) = self.host.action(&request.get_ref().action)?;
@@ -196,7 +206,7 @@ impl Effector for Listener {
     }
 
     async fn input(&self, request: Request<v1::InputRequest>) -> Answer<v1::InputResponse> {
-        if !decides(&self.caller(&request)?) {
+        if !is_person_or_operator(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read inputs"));
         }
         let v1::InputRequest { caller, digest } = request.into_inner();
@@ -215,7 +225,7 @@ impl Effector for Listener {
         let intent = IntentDigest(Digest(digest.map_err(|_| invalid("`intent_digest` must have 32 bytes"))?));
         match self.host.folder.output(intent) {
             None => Err(NoAnswer::Absent.status("it has no output of this call; it keeps each for 7 days")),
-            Some((proposer, output)) if proposer == caller.subject_id.as_str() || decides(&caller) => {
+            Some((proposer, output)) if proposer == caller.subject_id.as_str() || is_person_or_operator(&caller) => {
                 Ok(Response::new(v1::OutputResponse { output }))
             }
             Some(_) => {

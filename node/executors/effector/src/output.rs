@@ -1,4 +1,6 @@
-//! Bounds the output of a program, and masks the credentials in it. Pure.
+//! Collects the output of a call's program, limits its size, and masks the credentials in it. This file does no I/O.
+//!
+//! Of a long output, only the beginning (the *head*) and the end (the *tail*) are kept. The middle is *cut* out.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,9 +14,10 @@ const TAIL_BYTES: usize = 256 << 10;
 
 /// The output of one program. Its memory is bounded, however much the program writes.
 pub(crate) struct Output {
-    /// Each credential, in each form that is masked.
+    /// The byte strings to mask: each credential as it is, each of its lines, and its usual encodings.
     forms: Vec<Zeroizing<Vec<u8>>>,
-    /// Bytes that are kept beside each cut, so that a credential across the cut is found.
+    /// How many extra bytes are kept after the head and before the tail. They are not shown if the output is cut. They
+    /// let `masked` find a credential that lies partly in the cut part.
     margin: usize,
     head: Vec<u8>,
     tail: VecDeque<u8>,
@@ -59,7 +62,8 @@ impl Output {
         format!("{head}\n[{left_out} bytes are left out]\n{tail}")
     }
 
-    /// The part `shown` of `bytes`, without any byte that belongs to a credential.
+    /// Returns the range `shown` of `bytes`, with each run of credential bytes replaced by one mask. This also masks a
+    /// credential that begins before the range, or ends after it.
     fn masked(&self, bytes: &[u8], shown: Range<usize>) -> String {
         let mut text = Vec::new();
         let mut hidden_until = 0;

@@ -1,4 +1,6 @@
-//! One started program: without a shell, in a process group of its own, and with a bounded output.
+//! Starts, interrupts and kills the program of a call, and collects its output.
+//!
+//! The program runs without a shell. It gets a process group of its own, so that a signal also reaches its children.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,7 +18,8 @@ use crate::output::Output;
 
 /// How long a program may take to end after SIGINT.
 const INTERRUPT_TIME: Duration = Duration::from_secs(30);
-/// How long the output may stay open after the program has ended. A process outside its group can hold it.
+/// How long to keep reading the output after the program has ended. A process outside the program's group can hold the
+/// pipe open for ever.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// A running program. Its whole group is killed when this is dropped.
@@ -30,9 +33,10 @@ pub(crate) struct Process {
 /// What a program's standard input and output are for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Streams {
-    /// It has no input. Its output joins its errors.
+    /// The program has no input. Its standard output is collected together with its standard error.
     Output,
-    /// The caller takes both from the child.
+    /// The caller talks to the program through pipes to its standard input and output. Only standard error is
+    /// collected.
     Protocol,
 }
 
@@ -57,8 +61,11 @@ impl Process {
         Ok(Process { child, group, output, reader })
     }
 
-    /// Waits for the end, and interrupts the program when `interruption` resolves. Returns the exit code, and the reason of
-    /// an interruption.
+    /// Waits for the program to end. If `interruption` resolves first, sends SIGINT, and kills the program if it has
+    /// not ended after `INTERRUPT_TIME`.
+    ///
+    /// Returns the exit code, which is `None` if a signal has killed the program. Also returns the reason from
+    /// `interruption`, which is `None` if the program has ended by itself.
     pub(crate) async fn wait(
         &mut self,
         interruption: impl Future<Output = &'static str>,

@@ -1,4 +1,8 @@
 //! Prepares a committed call in a private folder, runs it, and judges how it has ended.
+//!
+//! `redlatch-gate` decides when each step happens, and calls this file through its trait `Programs`. A call runs either
+//! a plain program, or one *tool* of an MCP server that is started for this call. If the call does not succeed, the
+//! definition's optional *check* command finds out whether the effect has happened anyway.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -29,10 +33,11 @@ use crate::tool::Server;
 /// The exit code by which a `check` proves that the call has changed nothing, and cannot do so any more.
 const EXIT_UNCHANGED: i32 = 3;
 
-/// The variable with the call's intent. A `redlatch` in the program would read the prefix `REDLATCH_` as a setting.
+/// The environment variable in which a program gets the call's intent. The name has no prefix `REDLATCH_`: if the
+/// program ran `redlatch`, that command would read such a variable as a setting.
 const IDEMPOTENCY_KEY: &str = "IDEMPOTENCY_KEY";
 
-/// The programs of the operator's definitions.
+/// Runs the actions that the operator has defined. The listener also uses it, to reach the definitions and the files.
 #[derive(Clone)]
 pub(crate) struct Host {
     pub(crate) config: EffectorConfig,
@@ -43,13 +48,14 @@ pub(crate) struct Host {
 pub(crate) struct Workplace {
     definition: Definition,
     secrets: Secrets,
-    /// What takes the place of a word of the definition.
+    /// The replacement for each word of a command that is a placeholder or names a script.
     words: BTreeMap<String, OsString>,
     /// The program's working folder and home.
     home: PathBuf,
     folder: TempDir,
 }
 
+/// A call that is ready to run.
 pub(crate) struct Prepared {
     job: Job,
     workplace: Workplace,
@@ -61,14 +67,17 @@ pub(crate) struct Prepared {
 struct Observed {
     has_succeeded: bool,
     exit_code: Option<i32>,
-    /// The same for people. It quotes no output.
+    /// How the call has ended, in words for people. It quotes no output.
     text: String,
     output: String,
     is_cut: bool,
 }
 
 impl Workplace {
-    /// Scripts are written on the thread that starts all programs. A file that a child has open for writing cannot run.
+    /// Copies the action's scripts into `folder`, and reads its credentials.
+    ///
+    /// This must run on the thread that starts all programs. Otherwise a new child could inherit a script's file while
+    /// it is open for writing, and Linux refuses to run such a file.
     pub(crate) fn new(config: &EffectorConfig, action: Action, folder: TempDir) -> Result<Workplace, String> {
         let home = folder.path().join("home");
         let mut words = BTreeMap::new();
@@ -104,7 +113,8 @@ impl Workplace {
             .map_err(|error| format!("cannot start {}: {error}", words.first().map_or("", String::as_str)))
     }
 
-    /// Starts the MCP server of a tool. `None` for a program.
+    /// Starts the MCP server of the definition's tool, and connects to it. Returns `None` if the definition has no
+    /// tool.
     pub(crate) async fn connect(&self) -> Result<Option<(Process, Server)>, String> {
         let Some(tool) = &self.definition.tool else {
             return Ok(None);
@@ -123,7 +133,7 @@ impl Workplace {
         }
     }
 
-    /// Resolves with its reason when a running call must end.
+    /// Resolves when a running call must be interrupted, and returns the reason.
     async fn interruption(&self, stop: impl Future<Output = ()>) -> &'static str {
         tokio::select! {
             biased;
@@ -132,7 +142,8 @@ impl Workplace {
         }
     }
 
-    /// The exit code of `check`. `None` without a check, or if it has not ended by itself.
+    /// Runs the definition's `check` command, and returns its exit code. Returns `None` if there is no such command, if
+    /// it cannot start, or if it has not ended by itself.
     async fn check(&self) -> Option<i32> {
         if self.definition.check.is_empty() {
             return None;
@@ -148,7 +159,7 @@ impl Workplace {
         let end = exit_code.map_or("a signal has ended it".to_owned(), |it| format!("exit code {it}"));
         let output = process.output();
         Ok(Observed {
-            // A program may answer SIGINT with exit code 0, before its work is complete.
+            // An interrupted program has not succeeded: after SIGINT, it may exit with 0 before its work is complete.
             has_succeeded: exit_code == Some(0) && reason.is_none(),
             exit_code,
             text: reason.map_or(end.clone(), |it| format!("{it}; {end}")),
@@ -179,7 +190,8 @@ impl Workplace {
         }
     }
 
-    /// The outcome of a call that has not succeeded. `has_ended` says whether its program is known to run no more.
+    /// Decides the outcome of a call that has not succeeded. `has_ended` says whether its program has certainly ended.
+    /// If it may still run, it could still cause the effect, so the check cannot prove a failure.
     async fn judge(&self, text: &str, has_ended: bool) -> Ending {
         let (outcome, why) = if self.definition.changes_nothing {
             (OutcomeKind::Failed, "")
@@ -196,23 +208,25 @@ impl Workplace {
     }
 }
 
-/// Logs a reason. The journal keeps the returned text, so that names no file of this host.
-fn hidden(reason: String) -> String {
+/// Logs `reason`, and returns a general text in its place. The journal keeps the returned text, which therefore must
+/// not name any file of this host.
+fn log_and_hide(reason: String) -> String {
     note(&format!("redlatch: {reason}"));
     "the effector cannot read or write its files; its log says why".to_owned()
 }
 
 impl Host {
-    /// Compares a call with the current definition, and copies its inputs. Hashes exactly the bytes that it copies.
+    /// Checks a call against the current definition, creates its private folder, and copies its inputs there. Compares
+    /// exactly the copied bytes with the digests in the intent, so an input cannot change after that check.
     async fn workplace(&self, job: &Job) -> Result<Workplace, String> {
         let call = &job.payload.call;
-        let action = self.config.actions().map_err(hidden)?.remove(&call.action);
+        let action = self.config.actions().map_err(log_and_hide)?.remove(&call.action);
         let action = action
             .filter(|it| it.digest() == call.definition_digest)
             .ok_or("the definition has changed since the call was proposed")?;
         action.definition.check_call(job.payload.swap.resource.path.as_str(), call)?;
         let mut workplace =
-            self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(hidden)?;
+            self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(log_and_hide)?;
         workplace.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
         for argument in call.given_arguments() {
             workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
@@ -239,12 +253,13 @@ impl Host {
             copied
                 .await
                 .ok_or(format!("the input {name} is gone, or has changed since the call was proposed"))?
-                .map_err(hidden)?;
+                .map_err(log_and_hide)?;
         }
         Ok(workplace)
     }
 
-    /// Gives a promotion its own copies of the manifest's files, and hashes these.
+    /// For the promotion of a release: copies the files of its manifest into the workplace, and checks each copy's
+    /// digest.
     async fn copy_release(&self, job: &Job, workplace: &mut Workplace) -> Result<(), String> {
         let folder = workplace.home.join("files");
         workplace.words.insert("{files}".to_owned(), folder.clone().into());
@@ -254,13 +269,13 @@ impl Host {
             files.iter().try_for_each(|it| match store.copy(it, &folder) {
                 Ok(true) => Ok(()),
                 Ok(false) => Err(format!("{} is gone, or differs from the manifest", it.name)),
-                Err(error) => Err(hidden(to_text(error))),
+                Err(error) => Err(log_and_hide(to_text(error))),
             })
         })
         .await
     }
 
-    /// Keeps the output, and the file that the definition names.
+    /// Stores the call's output. After a success, also stores the file that the definition `keeps` for later calls.
     fn store(&self, job: &Job, workplace: &Workplace, observed: &Observed) -> Result<(), String> {
         self.folder.put_output(job.intent, &job.proposer, &observed.output).map_err(to_text)?;
         if !observed.has_succeeded {
@@ -310,10 +325,11 @@ impl Programs for Host {
         let ending = if observed.has_succeeded {
             Ending::new(OutcomeKind::Done, &text)
         } else {
-            workplace.judge(&text, true).await
+            let has_ended = true;
+            workplace.judge(&text, has_ended).await
         };
         if ending.outcome == OutcomeKind::OutcomeUnknown {
-            // Persons may need what the program has left, such as a state that it could not upload.
+            // Keep the folder. Persons may need what the program has left, such as a state that it could not upload.
             workplace.folder.disable_cleanup(true);
             note(&format!(
                 "redlatch: the folder of intent {} stays for 7 days: {}",
@@ -331,7 +347,7 @@ impl Programs for Host {
     async fn recover(&self, job: &Job) -> Ending {
         let text = "the effector was interrupted during the call";
         match self.workplace(job).await {
-            // The program may have outlived the effector.
+            // `has_ended` is false, because the program may have outlived the previous effector process.
             Ok(workplace) => workplace.judge(text, false).await,
             Err(reason) => Ending::new(OutcomeKind::OutcomeUnknown, &format!("{text}, and {reason}")),
         }

@@ -1,4 +1,7 @@
-//! The process: its listener, its rounds, and the calls that run beside each other.
+//! The main function of `redlatch effect serve`, and the checks of its configuration.
+//!
+//! Three things run concurrently. The listener answers agents and persons. A loop of *rounds* asks the nodes for
+//! committed calls, and keeps the listener's facts up to date. And each call that a round has found is carried out.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +62,7 @@ pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
     Ok(names)
 }
 
-/// One sentence for each valid definition that may still do harm.
+/// Returns one warning for each action that has no rule about repeats. Such a definition is valid, but may do harm.
 pub fn warnings(gate_config: &Path) -> Result<Vec<String>, Failure> {
     let actions = read_config(gate_config)?.actions().map_err(usage)?.into_iter();
     let names = actions.filter(|(_, it)| it.definition.lacks_repeat_rule()).map(|(name, _)| name);
@@ -78,7 +81,7 @@ struct Calls<'a> {
 }
 
 impl Calls<'_> {
-    /// Runs the calls that the rounds find. After `stopped`, it waits for the running ones.
+    /// Runs the calls that the rounds find. Once `stopped` resolves, ends the rounds, and waits for the running calls.
     async fn run_all(
         &self,
         due: UnboundedReceiver<IntentDigest>,
@@ -96,7 +99,9 @@ impl Calls<'_> {
         futures::join!(asking, due.for_each_concurrent(None, |intent| self.run(intent)));
     }
 
-    /// Each call has a gate of its own, because it may follow the roster.
+    /// Carries out one call. After an error, pauses before a later round may try the call again.
+    ///
+    /// Each call loads a gate of its own, because following a roster change during the call modifies the gate.
     async fn run(&self, intent: IntentDigest) {
         let carried_out = async {
             carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.host, &self.state, intent).await
@@ -115,6 +120,7 @@ impl Calls<'_> {
 /// What one round needs.
 struct Round<'a> {
     calls: &'a Calls<'a>,
+    /// Passes each call that must run to `Calls::run_all`.
     due: UnboundedSender<IntentDigest>,
     listener: Listener,
     /// The credentials of the listener.
@@ -125,23 +131,26 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
+    /// Runs one round: starts the calls that are due, and refreshes what the listener knows. Fails if a call
+    /// is *foreign*, which means that another process has claimed it.
     async fn run(&mut self, loaded: &mut LoadedGate, is_reloaded: bool) -> Result<(), GateError> {
         if is_reloaded {
-            // The status of the certificate says why a reload was refused.
+            // Ignore the error: the certificate's status, shown next, says why a reload was refused.
             let _ = self.credentials.reload();
             self.certificate.show(&self.credentials.validity(), world::now_unix_ms());
             self.calls.host.folder.remove_old();
         }
-        // A call that ends while the nodes answer is still in their list.
-        let earlier = self.calls.running.borrow().clone();
+        // Note the running calls before asking the nodes. A call that ends during the request may still be in their
+        // answer, and must neither start again nor count as foreign.
+        let running_before = self.calls.running.borrow().clone();
         let calls = self.calls;
         let mut open = open_calls(&loaded.gate, &self.calls.state).await?;
         self.open.set(open.due.len() + open.foreign.len());
         calls.faults.borrow_mut().retain(|it, _| open.due.contains(it));
-        for intent in open.due.into_iter().filter(|it| !earlier.contains(it)) {
+        for intent in open.due.into_iter().filter(|it| !running_before.contains(it)) {
             let mut running = calls.running.borrow_mut();
             if running.len() < CALLS_MAX && running.insert(intent) {
-                // The receiver outlives the rounds.
+                // Sending cannot fail, because the receiver outlives the rounds.
                 let _ = self.due.unbounded_send(intent);
             }
         }
@@ -160,7 +169,7 @@ impl Round<'_> {
                 self.listener.learn_builders(builds.filter(|it| it.is_open()).map(|it| it.order.terms));
             }
         }
-        open.foreign.retain(|it| !earlier.contains(it));
+        open.foreign.retain(|it| !running_before.contains(it));
         match open.foreign.first() {
             None => Ok(()),
             Some(intent) => Err(usage(format!(
@@ -192,7 +201,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     let host = Host { config, folder: Folder::new(&loaded.state)? };
     let listener = Listener::new(host.clone(), loaded.gate.identity().repository.clone());
     let calls = &Calls { gate_config, host, state, running: RefCell::default(), faults: RefCell::default() };
-    let (due, begun) = unbounded();
+    let (due, due_receiver) = unbounded();
     let routes = listener.routes();
     let mut round = Round {
         calls,
@@ -209,7 +218,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     let work = async {
         tokio::select! {
             biased;
-            () = calls.run_all(begun, rounds, stopped) => Ok(()),
+            () = calls.run_all(due_receiver, rounds, stopped) => Ok(()),
             ended = transport::serve(socket, routes, std::future::pending()) => Ok(ended?),
             () = Box::pin(report_build(gate_config)) => Ok(()),
         }

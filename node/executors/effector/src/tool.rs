@@ -1,4 +1,7 @@
-//! One tool of an MCP server that the effector owns. The server runs for one call.
+//! Calls one tool of an MCP server, for an action whose definition has the key `tool`.
+//!
+//! The effector starts the server as a child process, for only one call. The definition *pins* the tool by the digest
+//! of its input schema, and a server whose tool has another schema is refused.
 
 use std::time::Duration;
 
@@ -26,12 +29,13 @@ pub(crate) struct Server {
 
 impl Server {
     /// Connects to a started server, and compares its tool with the definition. The error quotes nothing of the server,
-    /// because the journal keeps it.
+    /// because the journal keeps the error's text.
     pub(crate) async fn connect(process: &mut Process, tool: &Tool) -> Result<Server, String> {
         let streams = process.child.stdout.take().zip(process.child.stdin.take());
         let listed = async {
-            let (from, to) = streams?;
-            let client = ().serve((from.take(ANSWER_BYTES_MAX), to)).await.ok()?;
+            let (from_server, to_server) = streams?;
+            // `()` is rmcp's client without any handlers.
+            let client = ().serve((from_server.take(ANSWER_BYTES_MAX), to_server)).await.ok()?;
             let tools = client.list_all_tools().await.ok()?;
             Some((client, tools))
         };
@@ -52,7 +56,7 @@ impl Server {
     /// Sends one `tools/call`, and never repeats it. Returns whether the tool has succeeded, and its answer.
     pub(crate) async fn call(&self, members: Map<String, Value>) -> (bool, String) {
         let request = CallToolRequestParams::new(self.name.clone()).with_arguments(members);
-        // Unlike the method of the service, the method of its peer sends no second request.
+        // Use the peer's `call_tool`, because `self.client.call_tool` may send a second request.
         match self.client.peer().call_tool(request).await {
             Ok(result) => {
                 let parts = result.content.iter().map(|it| match it.as_text() {

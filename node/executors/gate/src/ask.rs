@@ -1,4 +1,9 @@
-//! What the gate asks the nodes for: receipts, claims, fresh statuses and outcome reports.
+//! The gate's requests to the nodes, before and after it carries out an action.
+//!
+//! The gate first fetches the intent, and the receipt of its commit marker. Together they give a *permit*: the proof
+//! that one move of a ref is allowed. The gate then claims the move. Just before the move, it asks each *voter* (a node
+//! with a vote in Raft) for a *status*, which is a fresh signed statement on whether a stop covers the intent. In the
+//! end, the gate reports the outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,7 +54,8 @@ impl Gate {
         Ok(bind(&self.parts.identity, wanted, asked, &intent, &origin, &marker)?)
     }
 
-    /// Fetches the intent of an open landing, and checks its proof. Returns `None` if the landing has another executor.
+    /// Fetches the intent of a committed landing that has no outcome yet, and checks its proof. Returns the intent and
+    /// its permit, or `None` if the landing has another executor.
     pub(crate) async fn own_landing(
         &self,
         landing: &OpenLanding,
@@ -66,7 +72,8 @@ impl Gate {
         Ok(Some((intent, permit)))
     }
 
-    /// Fetches the proven commit marker that the nodes show for an intent. The caller compares it with the intent.
+    /// Fetches the commit marker that the nodes list for an intent, and verifies its receipt. Returns the marker with
+    /// the origin of the journal that contains it. The caller must check that the marker belongs to the intent.
     pub(crate) async fn marker_of(&self, asked: IntentDigest) -> Result<(Origin, CommitMarkerV1), GateError> {
         // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
         // commit marker.
@@ -80,7 +87,7 @@ impl Gate {
         Ok((origin, marker))
     }
 
-    /// Fetches an intent. [`bind`] compares it with its digest.
+    /// Fetches an intent, without checking it. [`bind`] later compares the intent with its digest.
     pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<SovereignActionIntentV1>, GateError> {
         match self.leaf(IndexKey::Frozen(digest)).await? {
             Some(Event::Frozen(_, _, intent, _)) => Ok(intent),
@@ -101,8 +108,8 @@ impl Gate {
     }
 
     /// Fetches and verifies the event that commits a transaction: a commit marker or a rollback
-    /// order. Fails with `unproven` if its receipt does not meet this gate's trust policy. The gate
-    /// is unavailable while the nodes still wait for cosignatures.
+    /// order. Fails with the refusal `unproven` if the receipt does not meet this gate's trust policy.
+    /// Fails as *unavailable* while the nodes still wait for cosignatures.
     pub(crate) async fn proven(&self, id: TransactionId, unproven: &Refused) -> Result<ProvenEvent, GateError> {
         let at = At::IndexKey(IndexKey::Committed(id).to_bytes());
         let text = match self.receipt(&at).await {
@@ -113,8 +120,8 @@ impl Gate {
         Ok(ProvenEvent::of(&receipt, &self.roster_view.policy).map_err(|_| unproven.clone())?)
     }
 
-    /// Fetches a leaf's receipt from any node. Each node gets an equal share of the deadline,
-    /// because one node may be behind.
+    /// Fetches a leaf's receipt. Tries the nodes in turn, because one node may be behind. Each node
+    /// gets an equal share of the deadline.
     async fn receipt(&self, at: &At) -> Result<String, CallError> {
         let nodes = &self.roster_view.nodes;
         let node_count = u32::try_from(self.roster_view.voters.len()).unwrap_or(1).max(1);
@@ -140,7 +147,8 @@ impl Gate {
                 Err(CallError::Absent(_)) if begun.elapsed() < LEAF_TIMEOUT => {
                     self.roster_view.nodes.prefer_next_node();
                     misses += 1;
-                    // The leader has a leaf a moment before its followers.
+                    // The leader has a leaf a moment before its followers. So try each node at once, and
+                    // pause only after all of them have missed.
                     if misses >= self.roster_view.voters.len() {
                         world::sleep(LEAF_RETRY_PAUSE).await;
                     }
@@ -151,8 +159,8 @@ impl Gate {
         }
     }
 
-    /// Asks any node of the current history for the scope of new signatures: the organism's id and
-    /// current epoch.
+    /// Asks any node of the current history for the `Scope` that new signatures must have: the
+    /// organism's id and current epoch. This is not the scope of a stop.
     pub(crate) async fn scope(&self) -> Result<Scope, GateError> {
         let history = self.parts.rosters.origin().history;
         let status = self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.bounds.deadline).await?;
@@ -173,8 +181,8 @@ impl Gate {
         }
     }
 
-    /// Reports the outcome of a claimed effect. Returns the journal's answer, which may be a
-    /// refusal.
+    /// Reports the outcome of a claimed effect. `head` is the ref's current commit. The inner
+    /// `Result` is the journal's answer, which may be a refusal.
     pub(crate) async fn report(
         &self,
         open: &OpenClaim,
@@ -200,14 +208,12 @@ impl Gate {
     }
 
     /// Submits a claim or a report. Both are idempotent: the journal answers a repeat like the
-    /// first one, so a retry is safe.
+    /// first one, so a retry is safe. The inner `Result` is the journal's answer.
     pub(crate) async fn submit(&self, command: RawCommand) -> Result<Result<Accepted, Refusal>, GateError> {
         let bytes = command.to_canonical();
-        let submitted = self
-            .roster_view
-            .nodes
-            .submit(&bytes, &Retry::SameAnswer, self.parts.bounds.deadline, Duration::ZERO)
-            .await?;
+        let receipt_wait = Duration::ZERO;
+        let submitted =
+            self.roster_view.nodes.submit(&bytes, &Retry::SameAnswer, self.parts.bounds.deadline, receipt_wait).await?;
         Ok(submitted.accepted())
     }
 
@@ -246,6 +252,7 @@ impl Gate {
                 }
                 Judgement::Wait => {}
             }
+            // After a timeout or a failed request, judge again: the wait may be over.
             let Ok(Some((id, Ok(status)))) = world::timeout(timeout, requests.next()).await else {
                 continue;
             };
@@ -258,7 +265,8 @@ impl Gate {
         }
     }
 
-    /// Returns why no retry of its push can use this claim any more. `None` if a retry may pass.
+    /// Returns the refusal that a retry of this claim's push would get, for example after a stop or
+    /// after the deadline. Returns `None` if a retry may still pass.
     ///
     /// # Errors
     /// [`GateError`] if no majority of the voters answers, or if no node proves the commit marker.
@@ -272,8 +280,8 @@ impl Gate {
         }
         let nonce = nonce();
         let history = rosters.origin().history;
-        let all = &self.roster_view.voters;
-        let questions = all.iter().map(|(name, id)| async move {
+        let all_voters = &self.roster_view.voters;
+        let questions = all_voters.iter().map(|(name, id)| async move {
             let (_, status) = self.request_status(name, *id, nonce, open.intent).await;
             let status = status?.record().clone();
             if status.history == history {
@@ -285,12 +293,14 @@ impl Gate {
         let majority = self.roster().majority();
         let within = self.parts.bounds.freshness;
         let statuses = voters::answers(questions, majority, within).await;
-        let statuses = statuses.map_err(|error| error.to_gate_error(all.len(), "about an open claim"))?;
-        // A stop needs no receipt, so missing witnesses do not delay a rollback.
+        let statuses = statuses.map_err(|error| error.to_gate_error(all_voters.len(), "about an open claim"))?;
+        // Check for a stop before fetching the marker's receipt. The receipt needs witnesses, and missing
+        // witnesses must not delay a rollback.
         if let Some(refused) = retry::stopped(&statuses) {
             return Ok(Some(refused));
         }
-        // The gate has seen the proof before its claim, so the nodes can show it again later.
+        // The gate verified this receipt before it made the claim. So a missing proof is temporary, and
+        // counts as an outage, not as a refusal.
         let (_, marker) = self.marker(open.id()).await.map_err(|error| match error {
             GateError::Refused(refused) => GateError::Unavailable(refused.to_string()),
             other => other,

@@ -1,4 +1,6 @@
-//! A gate's configuration file.
+//! The keys and defaults of `gate.toml`, which configures the git hooks, a relay or an effector.
+//!
+//! The crate `redlatch-executor` reads the file, and builds a gate from it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -76,7 +78,8 @@ fn millis(span: Duration) -> u64 {
 
 const UNUSED_REFS_MS: u64 = 10 * 60 * 1_000;
 
-/// The default is omitted, so that earlier builds can read the file.
+/// Whether `unused_refs_ms` has its default. The key is then left out of the written file, so that earlier builds,
+/// which do not know the key, can read the file.
 fn is_usual_grace(ms: &u64) -> bool {
     *ms == UNUSED_REFS_MS
 }

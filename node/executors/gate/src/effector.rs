@@ -1,12 +1,16 @@
-//! The gate of a realm whose effects are programs. It starts each committed call at most once.
+//! The effector's gate, which starts the program of each committed call at most once.
+//!
+//! The effector's service finds its work with `open_calls`, and passes each call to `carry_out`. The first line below
+//! shows the steps of a call. The second line shows which outcome is reported after a crash during those steps.
 //!
 //! ```text
 //!   prove the marker ▸ store ▸ claim ▸ prepare ▸ ask actuator and nodes ▸ store `started` ▸ run ▸ store the end ▸ report
 //!   after a crash:     └─────────────────── failed: nothing has started ─┴─ checked, or unknown ─┴─ the stored end
 //! ```
 //!
-//! The key of a claim is random, and only the task that has generated it starts the program. The journal refuses every
-//! other key. So neither a restart, nor a second effector, nor a restored disk leads to a second start.
+//! Each claim contains a random key, and only the task that has generated the key starts the program. Once a call is
+//! claimed, the journal refuses a claim with any other key. So neither a restart, nor a second effector, nor a restored
+//! disk leads to a second start.
 
 use std::time::Duration;
 
@@ -33,11 +37,11 @@ use crate::refusal::{GateError, Refused};
 use crate::rules::binding::{Permit, bind_call};
 use crate::state::GateState;
 
-/// How long a claimed call waits for the end of an outage. After that it fails without a start.
+/// How long a claimed call waits for the end of an outage. After that, the call fails, and its program never starts.
 const OUTAGE_TIME_MAX: Duration = Duration::from_secs(60);
-/// Pause between two questions whether a stop covers a call.
+/// Pause between two checks of whether a stop covers a call.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// If the actuator permits nothing for this long, a running call counts as stopped.
+/// If the actuator gives no permitting answer for this long, a running call is treated as if a stop covered it.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// A committed call.
@@ -65,7 +69,7 @@ pub struct Ending {
     /// The reason, for people. The journal keeps it for ever.
     #[n(1)]
     pub detail: Text,
-    /// What the program has left.
+    /// The program's exit code, and the digest of its output. `None` if the effector has not seen the program end.
     #[n(2)]
     pub result: Option<CallResultV1>,
 }
@@ -96,7 +100,7 @@ pub trait Programs {
     /// Starts the call at once, and waits for its end. `stop` resolves when a stop covers the call.
     fn run(&self, prepared: Self::Prepared, stop: impl Future<Output = ()>) -> impl Future<Output = Ending>;
 
-    /// Finds out how a call has ended that an earlier process may have started. Never starts it.
+    /// Finds out the outcome of a call that an earlier effector process may have started. Never starts the call.
     fn recover(&self, job: &Job) -> impl Future<Output = Ending>;
 }
 
@@ -129,13 +133,15 @@ pub(crate) struct OpenCall {
 /// The calls that an effector knows of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OpenCalls {
-    /// The calls for [`carry_out`].
+    /// The calls that this effector must pass to [`carry_out`].
     pub due: Vec<IntentDigest>,
-    /// Calls that another effector has claimed, or this one before it lost its disk.
+    /// Calls that another effector has claimed, or that this effector claimed before it lost its disk.
     pub foreign: Vec<IntentDigest>,
 }
 
-/// Lists the stored and the committed calls, and answers the orders of stops to undo earlier ones.
+/// Lists the calls without an outcome: those in the gate's state, and those that the journal has committed.
+///
+/// Also answers each new rollback order for an earlier call with `failed`, because an effector cannot undo a call.
 pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<OpenCalls, GateError> {
     let due = state.calls()?.iter().map(|it| it.job.intent).collect();
     let mut open = OpenCalls { due, foreign: Vec::new() };
@@ -150,9 +156,10 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
     }
     for rollback in gate.orders().await? {
         let order = &rollback.order;
-        // The journal refuses an answer while the call is claimed.
+        // Skip the order while its call is open, because the journal refuses an answer while the call is claimed.
         let is_open = open.due.iter().chain(&open.foreign).any(|it| *it == order.intent_digest);
-        if !is_open && rollback.answer.is_empty() && order.resource.realm() == gate.identity().repository.as_str() {
+        let is_unanswered = rollback.answer.is_empty();
+        if !is_open && is_unanswered && order.resource.realm() == gate.identity().repository.as_str() {
             let failed = (OutcomeKind::Failed, order.new.0.clone());
             let _ = gate.answer(order, failed, "an effector cannot undo a call; the resource is frozen").await?;
         }
@@ -160,7 +167,8 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
     Ok(open)
 }
 
-/// The manifest of each release's latest candidate, as one node lists them. No promotion depends on this list.
+/// Returns the manifest of each release's latest candidate. The word of one node is enough, because no promotion
+/// depends on this list.
 pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
@@ -168,7 +176,8 @@ pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
     Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
 }
 
-/// The builds whose missions have not opened, as one node lists them. No promotion depends on this list.
+/// Returns the release builds whose missions have not opened yet. The word of one node is enough, because no promotion
+/// depends on this list.
 pub async fn release_builds(gate: &Gate) -> Result<Vec<ReleaseBuild>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
@@ -176,10 +185,12 @@ pub async fn release_builds(gate: &Gate) -> Result<Vec<ReleaseBuild>, GateError>
     Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
 }
 
-/// Takes one call to its reported outcome. The caller runs this at most once at a time for each call.
+/// Carries out a new call, or finishes an interrupted one, and reports its outcome. The caller must not run this twice
+/// at the same time for the same call.
 ///
 /// # Errors
-/// [`GateError`] if the call has no outcome yet. The next attempt continues it, but starts no program after a claim.
+/// [`GateError`] if the call has no outcome yet. The next attempt continues the call. If an earlier attempt has left a
+/// claim, the next attempt only reports an outcome, and starts no program.
 pub async fn carry_out(
     gate: &mut Gate,
     programs: &impl Programs,
@@ -191,7 +202,8 @@ pub async fn carry_out(
     };
     let ending = match &open.stage {
         Stage::Claiming => {
-            // Only this claim can be reported, and the journal may still get it.
+            // The stored claim may have reached the journal, or may still reach it. An outcome can be reported only for
+            // that same claim, so submit it again. If the journal refuses the claim itself, there is nothing to report.
             match claim(gate, &open).await {
                 Err(GateError::Refused(refused)) if !is_about_the_gate(&refused) => {
                     return Ok(state.forget_call(&open)?);
@@ -206,6 +218,7 @@ pub async fn carry_out(
     report(gate, state, open, ending).await
 }
 
+/// Takes a call that is not stored yet through all its steps, from the proof to the report.
 async fn begin(
     gate: &mut Gate,
     programs: &impl Programs,
@@ -217,8 +230,9 @@ async fn begin(
     let (origin, marker) = gate.marker_of(digest).await?;
     let key = if Bug::CallKeyShared.planted() { digest.0 } else { nonce() };
     let (permit, payload) = bind_call(gate.identity(), digest, &intent, &origin, &marker, key)?;
-    // A claim reserves its resource, so make none during an outage. A hold ends the call after its claim.
-    let held = match ask_actuator(gate, &intent).await {
+    // If the actuator does not answer, return without a claim, because a claim would reserve the resource. If the
+    // actuator holds the call, claim it anyway, so that it can be reported as failed.
+    let hold_reason = match ask_actuator(gate, &intent).await {
         Ok(()) => None,
         Err(GateError::Refused(held)) => Some(held.to_string()),
         Err(other) => return Err(other),
@@ -236,8 +250,8 @@ async fn begin(
         }
         return Err(error);
     }
-    let prepared = match held {
-        Some(held) => Err(held),
+    let prepared = match hold_reason {
+        Some(reason) => Err(reason),
         None => programs.prepare(&open.job).await,
     };
     failpoint::reach("effector.ask");
@@ -261,7 +275,8 @@ async fn claim(gate: &Gate, open: &OpenCall) -> Result<(), GateError> {
     }
 }
 
-/// Succeeds when the start is stored, and the answers of the actuator and the nodes are still fresh.
+/// The last check before a program starts. Asks the actuator and the nodes for stops, stores the stage `Started`, and
+/// checks that their answers are still fresh. During an outage, retries for up to `OUTAGE_TIME_MAX`.
 async fn permit_start(
     gate: &mut Gate,
     state: &GateState<impl Store>,
@@ -280,7 +295,7 @@ async fn permit_start(
         };
         match attempt.await {
             Err(GateError::Unavailable(_)) if claimed.elapsed() < OUTAGE_TIME_MAX => {
-                // The attempt may have stored `Started`, but no program has started.
+                // The attempt may have stored `Started`, but no program has started. Store `Claiming` again.
                 state.put_call(open)?;
                 world::sleep(STOP_POLL_INTERVAL).await;
             }
@@ -296,7 +311,7 @@ async fn ask_actuator(gate: &Gate, intent: &SovereignActionIntentV1) -> Result<(
     line.permits(intent, gate.bounds().hold_line_freshness).await
 }
 
-/// Waits until a stop covers the call, or until that has been unknown for too long.
+/// Waits until a stop covers the call, or until the actuator has given no permitting answer for `SILENCE_MAX`.
 async fn wait_for_stop(gate: &Gate, intent: &SovereignActionIntentV1) {
     let mut permitted = Monotonic::now();
     while permitted.elapsed() < SILENCE_MAX {
@@ -333,7 +348,7 @@ async fn report(gate: &Gate, state: &GateState<impl Store>, open: OpenCall, endi
     };
     match gate.submit_outcome(&record).await? {
         Ok(_) => gate.notify(&what),
-        // Persons have resolved the call, or a recovery has lost its claim.
+        // Persons have already decided the outcome, or a recovery has lost the claim. A retry would not help.
         Err(refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent)) => {
             gate.notify(&format!("{what}; the journal did not accept this outcome: {refusal}"));
         }

@@ -1,4 +1,8 @@
-//! The gate's identity, its connections, and how it follows changes of the roster.
+//! The type `Gate`: an executor's identity, and its connections to the nodes and the actuator.
+//!
+//! The hooks, the relay and the effector each create a `Gate`, and other files of this crate add its methods.
+//! To *follow* the roster is to fetch and verify its changes, and to connect to the new members. A *voter* is a node
+//! that has a vote in Raft.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -133,7 +137,8 @@ impl Gate {
             self.roster_view = roster_view(&self.parts, &rosters)?;
             self.parts.rosters = rosters;
         }
-        // If all nodes answer, a service stays with the leader.
+        // After a roster change, or if a node has not answered, prefer the node that answered first. Otherwise keep
+        // the preferred node, so that a long-running service stays with the leader.
         if let Some(first) = &update.first
             && (update.taken > 0 || update.answered != self.roster_view.nodes.members().count())
         {
@@ -143,11 +148,12 @@ impl Gate {
         Ok(update.taken > 0)
     }
 
-    /// Every voter needs an address, because a missing one could be the only node that knows of a RED.
-    /// The stored roster may still name nodes that have left, so this is checked after following.
+    /// Checks that the configuration has an address for every voter. The gate must be able to ask them all, because any
+    /// voter could be the only node that knows of a RED. The stored roster may still list nodes that have left, so a
+    /// failure is final only after the gate has followed the roster.
     ///
     /// # Errors
-    /// [`Failure`] that names the first voter without one.
+    /// [`Failure`] that names the first voter without an address.
     pub fn check_addresses(&self) -> Result<(), Failure> {
         let view = &self.roster_view;
         let has_address = |name: &String| view.nodes.members().any(|it| it.name == *name);
@@ -180,7 +186,8 @@ impl Gate {
         self.parts.rosters.roster()
     }
 
-    /// Refuses to begin an effect with a build that the boot policy refuses. Outcomes and rollbacks must not call this.
+    /// Fails if the boot policy refuses the build of this executable. Call this only before a new effect: even a
+    /// refused build must still report outcomes and roll back.
     pub(crate) fn check_build(&self) -> Result<(), Refused> {
         if self.parts.rosters.refuses_service(build_id) { Err(Refused::UnlistedBuild) } else { Ok(()) }
     }

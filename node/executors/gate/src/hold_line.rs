@@ -2,6 +2,9 @@
 //! process that enforces a RED of the sentinel without the journal. So a RED stops a push even if
 //! no node answers.
 //!
+//! A *hold* is a scope that the actuator blocks. The actuator's answer is a signed *permit beat*. It
+//! lists the holds, and says whether the sentinel *beats*: whether the actuator still hears from it.
+//!
 //! ```text
 //!   nonce ─▶ actuator ─▶ permit beat ─▶ right key and nonce? ─▶ sentinel beats, and no hold covers the intent?
 //! ```
@@ -12,8 +15,8 @@
 //!    gate can refuse without any node. The gate claims nothing until it has an answer;
 //! 2. after the claim, about the whole intent.
 //!
-//! If a hold covers its scope, this push is refused for good. If the
-//! actuator does not answer, the same push may pass later.
+//! If a hold covers a push, that push is refused for good. If the actuator does not answer, the same
+//! push may pass later.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -103,7 +106,8 @@ fn verified_beat(key: &PublicKey, organism: &OrganismId, bytes: &[u8], nonce: Di
 pub struct PossibleHolds(Vec<RedScope>);
 
 impl PossibleHolds {
-    /// Adds these holds to the error of a push whose intent no node can show.
+    /// Adds these holds to the text of an outage. Without the nodes, the gate cannot fetch the intent, and so cannot
+    /// tell whether the holds cover the push.
     pub fn explain(&self, error: GateError) -> GateError {
         match error {
             GateError::Unavailable(why) if !self.0.is_empty() => {
@@ -129,7 +133,7 @@ impl Gate {
     /// hold line. Returns the holds that may cover the push.
     ///
     /// # Errors
-    /// [`GateError::Refused`] if a hold covers every landing of this intent.
+    /// [`GateError::Refused`] if a hold covers the push, whatever the intent's content is.
     /// [`GateError::Unavailable`] if the actuator does not hear the sentinel.
     pub async fn check_holds_early(&self, intent: IntentDigest) -> Result<PossibleHolds, GateError> {
         let Some(line) = self.hold_line() else {
@@ -137,7 +141,8 @@ impl Gate {
         };
         let beat = line.beat(self.parts.bounds.hold_line_freshness).await;
         line.has_answered.store(beat.is_ok(), Ordering::Relaxed);
-        // The roster may have another actuator by now. `check_hold_line_answers` asks that one.
+        // A missing answer is no error yet, because a later roster may have another actuator. Before the claim,
+        // `check_hold_line_answers` asks the actuator of the current roster.
         let Ok(beat) = beat else {
             return Ok(PossibleHolds::default());
         };
@@ -178,6 +183,8 @@ impl Gate {
         let asked = Monotonic::now();
         let beat = line.beat(self.parts.bounds.hold_line_freshness).await?;
         let mut reach = Reach::of_intent(&intent);
+        // `reach` is everything whose stop would cover this intent. A stop of a person who has approved the intent
+        // covers it too. Fetch the approvers only if a subject is held, and no other hold applies.
         if !reach.meets(&beat.held) && beat.held.iter().any(|it| matches!(it, RedScope::Subject(_))) {
             reach.parties.extend(self.approvers(permit.intent).await?);
         }
@@ -185,7 +192,8 @@ impl Gate {
         Ok(Some(asked))
     }
 
-    /// The persons who have approved an intent. Below feature level 10 the journal counts a stopped one.
+    /// Returns the persons who have approved an intent. The gate checks them against the holds, because below feature
+    /// level 10 the journal still counts the approval of a stopped person.
     async fn approvers(&self, intent: IntentDigest) -> Result<Vec<SubjectId>, GateError> {
         let Some(Event::Authorized(decided)) = self.leaf(IndexKey::Authorized(intent)).await? else {
             return Err(GateError::Unavailable("no node shows who has decided the intent".into()));
@@ -196,7 +204,8 @@ impl Gate {
         })
     }
 
-    /// Refuses a new branch that was compared with a free one. Below feature level 10 the journal accepts such a base.
+    /// Refuses a landing that creates a branch if its `base`, the branch with which it was compared, is not protected.
+    /// The gate checks this, because below feature level 10 the journal accepts such a base.
     async fn check_base(&self, base: &BaseV1) -> Result<(), GateError> {
         let protections = self.protections().await?;
         if protections.iter().all(|it| it.covers(base.reference.as_str())) {

@@ -2,7 +2,8 @@
 //!
 //! Before git moves a ref, the gate *claims* the move in the journal. The claim stays open until
 //! the gate has reported the outcome. The *hold line* is the question to the actuator whether a
-//! stop holds the push.
+//! stop holds the push. To *settle* a claim is to find out its outcome, and to report it. The *token*
+//! is a rising number, which keeps an outdated permission from moving the ref.
 //!
 //! ```text
 //!   let_through   settle earlier claims ▸ check token ▸ hold line answers ▸ store claim ▸ submit claim
@@ -12,8 +13,9 @@
 //!   reconcile     settle, then undo the effects that a stop orders to be undone: see `undo`
 //! ```
 //!
-//! A claim whose push the gate has not let through does not fail while a retry may pass. Its ref has
-//! certainly not moved by it, so the retry cannot be a second move.
+//! An outage can end a push after its claim, but before the gate has let the push through. Such a
+//! claim stays open as long as a retry of the push may pass. The first push has certainly not moved
+//! the ref, so the retry cannot be a second move.
 
 use redlatch_base::key_value::Store;
 use redlatch_base::world::Monotonic;
@@ -29,7 +31,7 @@ use crate::rules::token::check_token;
 use crate::state::{GateState, OpenClaim, PusherId, Stage};
 use crate::undo::undo_all;
 
-/// The detail of an outcome that follows from the ref alone.
+/// The reason in the report of an outcome that the gate has derived by comparing the ref with the claim.
 const COMPARED: &str = "compared by the gate";
 
 /// Claims a permitted move and checks that nothing stops it now. On success, `pusher` may move the
@@ -46,7 +48,7 @@ pub async fn let_through(
 ) -> Result<Monotonic, GateError> {
     settle_except(gate, repository, state, Some(permit)).await?;
     if gate.check_build().is_err() {
-        // A relay's roster can be a minute old, and a later one may list this build.
+        // A relay's roster can be a minute old, and a later roster may list this build.
         gate.catch_up().await?;
         gate.check_build()?;
     }
@@ -56,13 +58,15 @@ pub async fn let_through(
     gate.check_hold_line_answers(permit).await?;
     let scope = gate.scope().await?;
     let open = OpenClaim::of(permit, &scope, pusher);
+    // If this push is a retry, the state still has the claim of the earlier attempt.
     let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
     if let Some(earlier) = &earlier {
         repository.remove_stale_locks(&earlier.pusher, &earlier.reference, &earlier.new.0);
     }
     let open = submit_claim(gate, repository, state, open, earlier.as_ref()).await?;
     let checks = async {
-        // The journal answers a repeated claim like the first one, so the gate checks its limits.
+        // The journal accepts a repeated claim without judging it again. So for a retry, the gate
+        // itself checks that the permission has not ended.
         if earlier.is_some()
             && let Some(refused) = gate.retry_refusal(&open).await?
         {
@@ -76,7 +80,8 @@ pub async fn let_through(
         Err(error) => return Err(abandon_claim(gate, repository, state, &open, error).await),
     };
     accept_move(repository, state, permit, &open)?;
-    // A slow disk has aged the answers. Nothing is left to store, so the new ones stay fresh.
+    // If the disk was slow, the answers may have expired during that write. Then ask once more.
+    // Nothing is left to store, so the new answers stay fresh.
     let until = match fresh_until(gate, asked) {
         Ok(until) => Ok(until),
         Err(_) => confirm_no_stop(gate, permit, &scope).await.and_then(|it| fresh_until(gate, it)),
@@ -91,8 +96,11 @@ pub async fn let_through(
     }
 }
 
-/// Renews the answers for a push that [`let_through`] has accepted. Git must hold the ref's lock, and the gate must never
-/// have taken this push for gone. On success, the push may move the ref until the returned time.
+/// Renews the answers for a push that [`let_through`] has accepted. On success, the push may move the ref until the
+/// returned time.
+///
+/// Git must hold the ref's lock. The gate must never have concluded that this push has ended, because it may then have
+/// reported the claim as failed.
 ///
 /// # Errors
 /// [`GateError`]: the ref must not move.
@@ -103,7 +111,7 @@ pub async fn ask_again(
 ) -> Result<Monotonic, GateError> {
     let is_own = |it: &OpenClaim| it.pusher == *pusher && it.stage == Stage::LetThrough;
     let open = state.claims()?.into_iter().find(is_own).ok_or(Refused::NotOutstanding)?;
-    // Closing the state syncs it, which would age the answers.
+    // Close the state before asking. Closing syncs the disk, and the answers could expire meanwhile.
     drop(state);
     let wanted = Move { reference: open.reference.clone(), old: open.old.clone(), new: open.new.clone() };
     let permit = gate.permit(&wanted, open.intent).await?;
@@ -115,7 +123,7 @@ pub async fn ask_again(
     fresh_until(gate, asked)
 }
 
-/// When the gate asked the actuator and the nodes. Their answers are valid from then on.
+/// When the gate asked the actuator and the nodes. The age of their answers counts from these times.
 #[derive(Clone, Copy)]
 pub(crate) struct AskedAt {
     /// `None` if the gate does not ask the actuator.
@@ -165,8 +173,8 @@ async fn submit_claim(
     if is_other_push_running {
         return Err(GateError::Unavailable("ref_busy: another push of this intent is in progress".into()));
     }
-    // Keep a claim that the journal already has, even if it refuses the repeat: the refusal may be
-    // about this gate.
+    // Only a first attempt is deleted after a refusal. For a retry, the journal may already have the
+    // claim, and its refusal may be about this gate's rights instead of the claim.
     let is_first = earlier.is_none();
     let stage = match earlier.map(|it| it.stage) {
         None | Some(Stage::Sent) => Stage::Sent,
@@ -189,8 +197,8 @@ async fn submit_claim(
     }
 }
 
-/// After a long outage of sentinel or actuator, the journal refuses claims until the next test of
-/// the stop path. The same push may pass then.
+/// Turns the one temporary refusal of a claim into *unavailable*. After a long outage of sentinel or
+/// actuator, the journal refuses claims until the next test of the stop path. The same push may pass then.
 pub(crate) fn unavailable_if_temporary(error: GateError) -> GateError {
     match error {
         GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => {
@@ -206,9 +214,9 @@ pub(crate) fn never_reached_journal(error: &GateError, is_first: bool) -> bool {
     is_first && matches!(error, GateError::Refused(_) | GateError::Unavailable(_))
 }
 
-/// Handles a claim whose push was not let through. After a refusal the ref does not move by this
-/// push, so the gate reports *failed* at once. After any other error the claim stays open for a
-/// retry.
+/// Handles a claim whose push was not let through, and returns `error`. After a refusal, this push
+/// cannot move the ref. So the gate at once reports the outcome that the ref shows, normally *failed*.
+/// After any other error, the claim stays open for a retry.
 async fn abandon_claim(
     gate: &Gate,
     repository: &impl Repository,
@@ -227,7 +235,7 @@ async fn abandon_claim(
     error
 }
 
-/// Stores the token, and that git may move the ref.
+/// Checks the ref and the token once more. Then stores the token, and the claim with the stage `LetThrough`.
 fn accept_move(
     repository: &impl Repository,
     state: &GateState<impl Store>,
@@ -303,7 +311,8 @@ pub async fn settle(
 /// Settles the claims that the journal has and the gate's state has lost, as after a restore of its disk. Returns how
 /// many stay open.
 ///
-/// Without the stored claim, the gate cannot tell whether the push is over. So it reports only *done*.
+/// Without the stored claim, the gate cannot tell whether the push is over. So it reports only the outcome *done*, and
+/// leaves every other claim to a person.
 ///
 /// # Errors
 /// [`GateError`] if a ref cannot be read or a report fails.
@@ -312,7 +321,7 @@ pub async fn settle_unstored(
     repository: &impl Repository,
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
-    // Nodes of an earlier build do not list the open landings.
+    // Treat an error as an empty list, because nodes of an earlier build do not list the open landings.
     let work = gate.work(None, Vec::new()).await.unwrap_or_default();
     let stored = state.claims()?;
     let unstored = work.landings.iter().filter(|landing| {
@@ -346,7 +355,7 @@ pub async fn settle_unstored(
 }
 
 /// Settles every claim except that of `current`, the push that the gate is about to let through.
-/// Fails if another push of the same ref is still in progress.
+/// Returns how many claims stay open. Fails if another push of the same ref is still in progress.
 async fn settle_except(
     gate: &Gate,
     repository: &impl Repository,
@@ -359,6 +368,7 @@ async fn settle_except(
             continue;
         }
         let (outcome, head) = observe_outcome(repository, &open)?;
+        // A claim whose push was never let through does not fail while a retry may still pass.
         let waits_for_retry = outcome == Some(OutcomeKind::Failed)
             && open.stage != Stage::LetThrough
             && gate.retry_refusal(&open).await?.is_none();
@@ -421,8 +431,8 @@ pub(crate) async fn report_outcome(
             gate.notify(&format!("reported {outcome} for {reference}"));
             Ok(state.forget(open)?)
         }
-        // The journal already has another outcome for this effect, for example from a person, and
-        // keeps it. Or it has lost the claim.
+        // Either the journal already has another outcome for this effect, for example from a person,
+        // or the journal has lost the claim. A retry would not help in either case.
         Err(refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent)) => {
             let what = format!("the journal did not accept the outcome {outcome} for {reference}: {refusal}");
             gate.notify(&what);

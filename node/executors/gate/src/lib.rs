@@ -13,9 +13,11 @@
 //!
 //! An [`effector`] is the gate of a realm without refs: it starts programs.
 //!
-//! Two parts move a ref forward by themselves: a [`relay`] on a forge, and the `Mover` of the hooks'
-//! crate for a queued landing. No gate lets a push through because one client or
-//! one node says so. One node is enough to stop a push.
+//! Usually a client pushes, and the gate only judges the push. Two parts move a ref forward by
+//! themselves: a [`relay`] on a forge, and the `Mover` in `redlatch-hooks` for a queued landing.
+//!
+//! The word of one client or one node is never enough to let a push through. But the word of one
+//! node is enough to stop a push.
 
 mod ask;
 pub mod config;

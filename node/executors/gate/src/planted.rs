@@ -1,4 +1,6 @@
 //! Bugs that a simulated run can plant in this crate, to prove that an invariant detects them.
+//!
+//! The simulator switches one bug on, and expects its run to fail. The code asks for a bug with `Bug::X.planted()`.
 
 redlatch_types::planted_bugs! {
     /// Checks that the gate can skip.

@@ -11,7 +11,7 @@ pub const CANDIDATES: &str = "refs/redlatch/candidate/";
 /// Refs of evidence. Each points to a blob and is named by the SHA-256 of its content.
 pub const EVIDENCE: &str = "refs/redlatch/evidence/";
 
-/// Refs of the logs of checks, in the same form as evidence.
+/// Refs of the logs of checks. Like evidence, each points to a blob and is named by the SHA-256 of its content.
 pub const LOGS: &str = "refs/redlatch/log/";
 /// Refs that need a committed intent to move.
 pub const BRANCHES: &str = "refs/heads/";
@@ -33,7 +33,7 @@ pub fn candidate_option(signed: &Envelope) -> String {
     format!("{CANDIDATE_OPTION}{text}")
 }
 
-/// Whether a name looks like an object id. Git would confuse the two.
+/// Whether a name looks like an object id. Git would confuse a ref of that name with the object.
 pub fn is_like_an_id(name: &str) -> bool {
     matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

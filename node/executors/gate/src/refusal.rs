@@ -6,6 +6,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_link::nodes::CallError;
 use redlatch_types::Refusal;
 
+/// Defines `Refused` from a table. Each entry has the variant, its stable code, what is wrong, and what to do next.
 macro_rules! refused {
     ($($(#[$doc:meta])* $variant:ident $(($($field:ty),*))? $code:literal $what:literal $hint:literal;)*) => {
         /// Why the gate refuses a push. The ref did not move.
@@ -166,7 +167,7 @@ pub enum GateError {
     /// The nodes could not answer. Nothing happened, and the same push may pass later.
     #[error("unavailable {0}")]
     Unavailable(String),
-    /// It is unknown whether the journal has the claim. The same push finds out.
+    /// It is unknown whether the journal has the claim. Repeating the same push finds that out.
     #[error("indeterminate {0}")]
     Indeterminate(String),
     /// An error in the configuration, in git or on the disk.

@@ -6,9 +6,12 @@
 //!                                    └─ stop, refusal ─▶ close the fence ▸ read the ref ▸ report
 //! ```
 //!
-//! A push can arrive long after its process has died. So each ref has a *fence*, a branch that every push moves too, by
-//! compare-and-swap. Once the fence has moved, no earlier push can land. A relay that gives up a landing *closes* the
-//! fence for its marker. No relay pushes that landing afterwards, so only then does the old head mean *failed*.
+//! A push can arrive at the forge long after its process has died. So each ref has a *fence*: a helper branch that
+//! every push moves too, by compare-and-swap. Once the fence has moved, no earlier push can land.
+//!
+//! A relay that gives up a landing *closes* the fence for that landing's marker. No relay pushes the landing
+//! afterwards.
+//! Only then does a ref that is still at its old commit prove that the landing has *failed*.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -32,7 +35,8 @@ use crate::state::{GateState, OpenClaim, PusherId, Stage};
 /// How often the relay asks for a stop while it waits for a push.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a relay has in place of the id of a boot.
+/// The value of `PusherId::boot` for a relay's pushes. For a push through the hooks, that field has the kernel's boot
+/// id.
 const RELAY: &str = "relay";
 
 /// The head of a fence.
@@ -40,14 +44,14 @@ const RELAY: &str = "relay";
 pub struct Fence {
     /// Its commit. Empty if the fence does not exist yet.
     pub head: Bytes,
-    /// The marker of the landing for which it has moved last. It never falls.
+    /// The marker of the last landing for which the fence has moved. This number never decreases.
     pub marker: u64,
     /// Whether that landing was given up.
     pub is_closed: bool,
 }
 
 impl Fence {
-    /// Whether no push of the landing with this marker lands any more.
+    /// Whether the landing with this marker can never be pushed again: the fence has passed it, or is closed for it.
     fn excludes(&self, marker: u64) -> bool {
         self.marker > marker || (self.marker == marker && self.is_closed)
     }
@@ -84,7 +88,7 @@ pub trait Forge {
     /// Whether two commits have the same tree.
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError>;
 
-    /// Adds a commit with the files of `order.old`, if the ref has those of `order.new`.
+    /// Undoes a landing by adding a commit with the files of `order.old`, if the ref has the files of `order.new`.
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
 
     /// Why the candidate must not land, such as a closed pull request. `None` if it may.
@@ -94,7 +98,8 @@ pub trait Forge {
     fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> impl Future<Output = Result<(), PushFailure>>;
 }
 
-/// A forge as the rules of a gate see it. All pushes of one landing count as one process, whose id is the marker.
+/// Makes a forge look like a `Repository`, so that the relay can use the same code as the hooks. That code tracks the
+/// process of each push. Here all pushes of one landing count as one process, and its `pid` is the landing's marker.
 struct Fenced<'a, F>(&'a F);
 
 impl PusherId {
@@ -109,7 +114,8 @@ fn pusher_of(permit: &Permit) -> PusherId {
 }
 
 impl<F: Forge> Fenced<'_, F> {
-    /// Makes every earlier push of this ref fail.
+    /// Moves the fence, so that every earlier push of this ref fails. With `is_closed`, also gives up the landing with
+    /// this marker. Does nothing if the fence already excludes that landing.
     fn advance(&self, reference: &Text, marker: u64, is_closed: bool) -> Result<(), GateError> {
         let fence = self.0.fence(reference)?;
         if fence.excludes(marker) || Bug::FenceStays.planted() {
@@ -137,7 +143,8 @@ impl<F: Forge> Repository for Fenced<'_, F> {
     }
 
     fn end_pushes(&self, id: &PusherId, reference: &Text) -> Result<(), GateError> {
-        self.advance(reference, id.pid, true)
+        let is_closed = true;
+        self.advance(reference, id.pid, is_closed)
     }
 
     fn plan(&self) -> RollbackPlan {
@@ -177,7 +184,8 @@ pub async fn relay(
     first_error.map_or(pending, Err)
 }
 
-/// Ends a push that has no answer. Closes the fence if no retry may pass.
+/// Moves the fence so that an unanswered push of this claim cannot land later. The claim then waits for a retry. If no
+/// retry may pass, also closes the fence.
 async fn fence_off(
     gate: &Gate,
     fenced: &Fenced<'_, impl Forge>,
@@ -185,7 +193,8 @@ async fn fence_off(
     open: OpenClaim,
 ) -> Result<(), GateError> {
     if open.stage == Stage::LetThrough && fenced.head(&open.reference)? != open.new.0 {
-        fenced.advance(&open.reference, open.pusher.pid, false)?;
+        let is_closed = false;
+        fenced.advance(&open.reference, open.pusher.pid, is_closed)?;
         state.put(&OpenClaim { stage: Stage::Waiting, ..open.clone() })?;
     }
     match gate.retry_refusal(&open).await? {
@@ -194,6 +203,7 @@ async fn fence_off(
     }
 }
 
+/// Claims and pushes one committed landing, or gives it up. Skips a landing that has another executor.
 async fn land(
     gate: &mut Gate,
     fenced: &Fenced<'_, impl Forge>,
@@ -205,17 +215,19 @@ async fn land(
     };
     let wanted = &permit.wanted;
     let open = OpenClaim::of(&permit, &gate.scope().await?, pusher_of(&permit));
-    let is_known = state.claims()?.iter().any(|it| it.id() == open.id());
-    if landing.is_claimed && !is_known {
-        // Another relay has claimed it, or this one has lost its disk. The next round begins with the stored claims.
+    let is_stored = state.claims()?.iter().any(|it| it.id() == open.id());
+    if landing.is_claimed && !is_stored {
+        // Another relay has claimed the landing, or this relay has lost its disk. Only store the claim. The next round
+        // begins with the stored claims, and so takes it over.
         return Ok(state.put(&open)?);
     }
 
-    // The fence is read before the statuses, so that a relay which has seen a stop cannot be overtaken.
+    // Read the fence before `let_through` asks the nodes for stops. If another relay sees a later stop and closes the
+    // fence, this push then fails its compare-and-swap.
     let fence = fenced.0.fence(&wanted.reference)?;
     let marker = permit.claim.marker.0;
     let objection = if fenced.head(&wanted.reference)? != wanted.old.0 {
-        if !is_known {
+        if !is_stored {
             return Err(Refusal::StaleHead.into());
         }
         Some("the ref has moved".to_owned())
@@ -262,7 +274,7 @@ async fn wait_for_stop(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refuse
     }
 }
 
-/// Closes the fence, and reports where the ref is then.
+/// Gives up a landing. Closes the fence, then reads the ref, and reports the outcome that the ref shows.
 async fn give_up(
     gate: &Gate,
     fenced: &Fenced<'_, impl Forge>,

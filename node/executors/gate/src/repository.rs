@@ -1,4 +1,6 @@
-//! The interface to the refs behind a gate.
+//! The trait through which the gate reads refs and rolls them back, because this crate does not call git.
+//!
+//! The hooks implement it for a local repository, and `relay.rs` implements it for a forge.
 
 use redlatch_types::records::{RollbackOrderV1, RollbackPlan, Text};
 
@@ -19,18 +21,19 @@ pub trait Repository {
     /// is now: another process may have moved it first.
     ///
     /// # Errors
-    /// [`GateError`] if the ref is still where the order found it, but cannot be moved.
+    /// [`GateError`] if the ref is still at the landed commit, but cannot be moved.
     fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
 
     /// Whether a push that was let through may still move this ref. The caller has the gate's state
     /// open, so the gate lets no other push through meanwhile.
     fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher;
 
-    /// Removes the locks that this push has left, if it was killed while it moved the ref to `new`. They would block
-    /// every later landing and rollback. The caller has the gate's state open.
+    /// Removes the locks that this push has left, if it was killed while it moved the ref to `new`. Such locks would
+    /// block every later landing and rollback. The caller has the gate's state open.
     fn remove_stale_locks(&self, _id: &PusherId, _reference: &Text, _new: &[u8]) {}
 
-    /// Makes sure that no push with this id moves the ref any more. A hook needs nothing: its refusal ends the push.
+    /// Makes sure that no push with this id moves the ref any more. The default does nothing, which is right for hooks:
+    /// a hook's refusal already ends the push.
     ///
     /// # Errors
     /// [`GateError`] if such a push may still arrive.
@@ -38,12 +41,12 @@ pub trait Repository {
         Ok(())
     }
 
-    /// The plan that [`Repository::swap`] carries out.
+    /// How [`Repository::swap`] undoes a landing: by moving the ref back, or by adding a commit that reverts it.
     fn plan(&self) -> RollbackPlan {
         RollbackPlan::MoveRefBack
     }
 
-    /// Whether two commits have the same tree. Only the plan `revert` asks.
+    /// Whether two commits have the same tree. Only rollbacks with the plan `revert` need this.
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
         Ok(one == other)
     }

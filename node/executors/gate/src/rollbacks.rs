@@ -1,6 +1,8 @@
-//! Asks the voters which rollbacks an executor must carry out: effects that a stop (a RED) orders
-//! to be undone. Returns those that a majority reports, so a minority can neither invent an order
-//! nor hide one. The caller checks the receipt of each order before it acts.
+//! Asks the voters (the nodes with a vote in Raft) which rollbacks an executor must carry out.
+//!
+//! A rollback undoes an effect because a stop (a RED) orders it. Only the orders that a majority
+//! reports are returned, so a minority can neither invent an order nor hide one. The caller checks
+//! the receipt of each order before it acts.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;

@@ -1,6 +1,8 @@
 //! The gate's durable state: the last accepted move of each ref, and the open claims. The gate
 //! claims a move in the journal before git moves the ref. The claim is open until its outcome is
-//! reported.
+//! reported. An effector stores its open calls here too.
+//!
+//! A claim is *lost* if a recovery has dropped the part of the journal that contained it.
 
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ const ACCEPTED_MOVES: Table = Table("honoured");
 const CLAIMS: Table = Table("claims");
 /// The calls of an effector whose outcome is not reported yet, by intent.
 const CALLS: Table = Table("calls");
-/// Claims that the journal has lost, for people.
+/// Claims that the journal has lost. They are kept so that people can review them.
 const LOST_CLAIMS: Table = Table("lost_claims");
 /// Maximum number of claims in one read. A claim reserves its ref, so each ref has at most one.
 const CLAIMS_MAX: usize = 65_536;
@@ -28,7 +30,7 @@ const CLAIMS_MAX: usize = 65_536;
 const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Identifies the process of one push, so that no later process on this host can be mistaken for
-/// it. One host serves a repository.
+/// it. The id need not name the host, because only one host serves a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PusherId {
@@ -106,7 +108,7 @@ impl OpenClaim {
         }
     }
 
-    /// The transaction, which has exactly one claim.
+    /// The id of the claim's transaction. It identifies the claim too, because a transaction has exactly one claim.
     pub(crate) fn id(&self) -> TransactionId {
         self.claim.transaction_id
     }
@@ -238,10 +240,12 @@ impl<S: Store> GateState<S> {
         self.0.write(|view| view.delete(CLAIMS, &claim.id().0.0))
     }
 
-    /// Closes a claim for which the journal accepts no outcome. Usually the journal has another
-    /// outcome already. A claim of an earlier history may be lost, and then only people can judge
-    /// the commit `head` that the ref has now. So the gate keeps such a claim for them. The numbers
-    /// of the current history begin at `first_number`.
+    /// Closes a claim for which the journal accepts no outcome. `first_number` is the first marker
+    /// number of the current history, and `head` is the ref's current commit.
+    ///
+    /// A claim of the current history is deleted, because the journal has another outcome already.
+    /// A claim of an earlier history may be lost, and then only people can judge whether `head` is
+    /// right. So the gate moves such a claim to the lost claims.
     pub(crate) fn close(&self, claim: &OpenClaim, head: Bytes, first_number: u64) -> Result<(), StoreError> {
         let is_current = claim.claim.marker.0 >= first_number;
         if is_current || Bug::LostClaimsForgotten.planted() {

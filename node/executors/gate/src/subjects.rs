@@ -1,4 +1,6 @@
-//! Fetches the subjects that are currently enrolled, from a majority of the voters.
+//! Fetches the subjects that are currently enrolled, from a majority of the voters (the nodes with a vote in Raft).
+//!
+//! The hooks use the list to check who pushes a candidate, and the effector uses it to check its callers.
 
 use std::time::Duration;
 

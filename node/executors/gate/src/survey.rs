@@ -1,5 +1,9 @@
 //! Compares a repository with the journal: which refs are protected, which have moved without the gate, and which
 //! candidates and evidence nothing needs any more.
+//!
+//! Such a comparison is a *survey*. `gate watch` and the relay make one regularly, and send its result to the journal
+//! as the gate's *report*. A ref's *head* is the commit that the journal has recorded for it. The *protection* is the
+//! rule that says which refs are protected.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +23,7 @@ use crate::push::{CANDIDATES, EVIDENCE};
 use crate::refusal::GateError;
 use crate::voters::answers;
 
-/// Most refs in one question, and most heads in one answer.
+/// The most refs that one request to a node may list, and the most heads in one page of its answer.
 const PAGE_LENGTH: usize = 4_096;
 /// What the gate reports if it cannot read all heads.
 const HEADS_CUT: &str = "a node lists only a part of the heads, so other refs can move unnoticed: upgrade the nodes";
@@ -41,11 +45,13 @@ pub struct Survey {
     pub moved: Vec<LandPayload>,
     /// Whether heads may be missing from the comparison.
     is_cut: bool,
+    /// The gate's previous report, if the journal has one.
     last: Option<GateReportV1>,
 }
 
 impl Survey {
-    /// Adds the first moved refs to a report. The nodes tell people if a report is full.
+    /// Adds the moved refs to a report, and a warning if heads may be missing. A report has room for only
+    /// `MOVED_REFS_MAX` refs. The nodes tell people if a report is full.
     fn fill(&self, report: &mut GateReportV1) {
         report.moved = self.moved.iter().take(MOVED_REFS_MAX).cloned().collect();
         if self.is_cut {
@@ -56,7 +62,10 @@ impl Survey {
 }
 
 impl Gate {
-    /// What the gate has to do. With `heads_after`, also a page of heads.
+    /// Asks one node for the gate's open work: the committed landings, calls and promotions without an outcome.
+    ///
+    /// With `heads_after`, the answer also has one page of heads. Empty bytes ask for the first page. `stored` lists
+    /// digests of candidates and evidence in the repository, and the answer says which of them are not needed.
     pub(crate) async fn work(
         &self,
         heads_after: Option<Vec<u8>>,
@@ -71,7 +80,8 @@ impl Gate {
         Ok(self.roster_view.nodes.gate_work(request, self.bounds().deadline).await?)
     }
 
-    /// Reads all pages of heads, and returns the last page too. That page is full only if heads may be missing.
+    /// Reads all pages of heads, and returns the last page too. If the last page is full, heads may be missing: a node
+    /// of an earlier build lists only the first page.
     async fn heads(&self) -> Result<(Heads, v1::GateWorkResponse), GateError> {
         let mut heads = Heads::new();
         let mut page = v1::GateWorkResponse::default();
@@ -85,7 +95,8 @@ impl Gate {
         Ok((heads, page))
     }
 
-    /// The protection of the repository, as each of a majority of the voters shows it. Only what all allow is allowed.
+    /// Asks the voting nodes for the repository's protection, and returns one answer for each node that has answered.
+    /// The caller must allow only what all these answers allow.
     ///
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers.
@@ -107,6 +118,7 @@ impl Gate {
     /// # Errors
     /// [`GateError`] if the nodes or the repository do not answer, and below feature level 9.
     pub async fn survey(&self, list: impl FnOnce() -> Result<Refs, GateError>) -> Result<Survey, GateError> {
+        // Read the heads before and after the refs, so that a landing in between does not look like a forbidden move.
         let (before, earlier_page) = self.heads().await?;
         let refs = list()?;
         let (after, page) = self.heads().await?;
@@ -121,7 +133,8 @@ impl Gate {
         })
     }
 
-    /// Reports a survey to the journal, unless it has the same report. `describe` adds what only a relay knows.
+    /// Reports a survey to the journal, unless the journal already has the same report. `describe` adds what only a
+    /// relay knows.
     ///
     /// # Errors
     /// [`GateError`] if the journal does not take the report.
@@ -136,11 +149,12 @@ impl Gate {
         self.replace_report(survey.last.as_ref(), report).await
     }
 
+    /// Submits `report` as the successor of `last`, unless both have the same content.
     async fn replace_report(&self, last: Option<&GateReportV1>, mut report: GateReportV1) -> Result<(), GateError> {
-        let known = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
-        // With the same link to the previous report, the comparison sees only the content.
-        report.previous_digest = known.previous_digest;
-        if report != known {
+        let in_journal = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
+        // Give both reports the same `previous_digest` for now, so that only their content is compared.
+        report.previous_digest = in_journal.previous_digest;
+        if report != in_journal {
             report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);
             let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &report);
             self.submit(RawCommand::ReportGate(envelope)).await??;
@@ -148,7 +162,7 @@ impl Gate {
         Ok(())
     }
 
-    /// Repeats the last report or makes the first one, with the reason why the gate cannot look again.
+    /// Tells the journal why the gate cannot make a new survey. The rest of the last report, if any, stays as it is.
     pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
         let work = self.work(None, Vec::new()).await?;
         // Below feature level 9 the journal has neither protections nor reports.
@@ -162,7 +176,8 @@ impl Gate {
     }
 }
 
-/// The refs that differ from a head which the journal had both before and after they were read.
+/// Returns the protected refs that are not at their head. Skips a ref whose head has changed between `before` and
+/// `after`, because the gate itself may have moved that ref while `refs` was read.
 fn moved(protection: &ProtectionV1, before: &Heads, refs: &Refs, after: &Heads) -> Vec<LandPayload> {
     let differs = |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
     let moved = after
@@ -177,13 +192,13 @@ fn moved(protection: &ProtectionV1, before: &Heads, refs: &Refs, after: &Heads) 
     moved.collect()
 }
 
-/// Since when nothing has needed each ref of a candidate or of evidence. A client pushes these refs before the journal
-/// names them, so they must stay for a while.
+/// Remembers, for each unneeded ref of a candidate or of evidence, since when it has been unneeded. Such a ref must not
+/// be deleted at once, because a client pushes it before the journal learns that it is needed.
 #[derive(Debug, Default)]
 pub struct UnusedRefs(BTreeMap<String, Monotonic>);
 
 impl UnusedRefs {
-    /// The refs that nothing has needed for `grace`.
+    /// Returns the refs that have been unneeded for at least `grace`, so that the caller can delete them.
     pub async fn due(&mut self, gate: &Gate, refs: &Refs, grace: Duration) -> Result<Vec<String>, GateError> {
         let repository = &gate.identity().repository;
         let stored = refs.keys().filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));
@@ -192,6 +207,7 @@ impl UnusedRefs {
         for page in Vec::from_iter(stored.keys().cloned()).chunks(PAGE_LENGTH) {
             unneeded.extend(gate.work(None, page.to_vec()).await?.unneeded);
         }
+        // A ref that was unneeded before keeps its time. A ref that is needed again is forgotten.
         let names = unneeded.iter().filter_map(|it| stored.get(it));
         self.0 =
             names.map(|name| ((*name).clone(), self.0.get(*name).copied().unwrap_or_else(Monotonic::now))).collect();
@@ -200,7 +216,7 @@ impl UnusedRefs {
     }
 }
 
-/// The digest by which the journal names the content of a ref.
+/// Returns the digest under which the journal knows a ref of a candidate or of evidence. `None` for any other ref.
 fn digest_of(repository: &Name, reference: &str) -> Option<Digest> {
     match reference.strip_prefix(CANDIDATES) {
         Some(commit) => Some(candidate_digest(repository, &Bytes(hex::decode(commit).ok()?))),

@@ -1,4 +1,5 @@
-//! Carries out rollback orders: moves refs back whose landing a stop (a RED) revokes.
+//! Carries out rollback orders. If a stop (a RED) revokes a landing, the journal orders the gate to
+//! move the ref back. The gate learns of the orders from the *voters*: the nodes with a vote in Raft.
 //!
 //! ```text
 //!   ask every voter ─▶ orders that a majority reports ─▶ check the receipt of each order
@@ -37,7 +38,8 @@ impl Gate {
         self.wait_for_rollbacks(Duration::ZERO).await
     }
 
-    /// Like [`Gate::rollbacks`]. A voter without an open order may first `wait` for its next entry.
+    /// Like [`Gate::rollbacks`]. But a voter that has no open order may delay its answer until its next journal entry,
+    /// for at most `wait`.
     pub async fn wait_for_rollbacks(&self, wait: Duration) -> Result<Vec<OpenRollback>, GateError> {
         let mut orders = self.wait_for_orders(wait).await?;
         // This subject may also execute effects in other repositories.
@@ -59,11 +61,11 @@ impl Gate {
         let nodes = &self.roster_view.nodes;
         let questions = Vec::from_iter(voters.map(|name| nodes.wait_for_rollbacks(name, subject, wait, within)));
         let request = rollbacks::agreed_orders(questions.into_iter(), majority, within.saturating_add(wait));
-        let all = self.roster_view.voters.len();
-        request.await.map_err(|error| error.to_gate_error(all, "what the executor must undo"))
+        let voter_count = self.roster_view.voters.len();
+        request.await.map_err(|error| error.to_gate_error(voter_count, "what the executor must undo"))
     }
 
-    /// Checks the receipt of a rollback order. Returns the history that contains the order.
+    /// Checks the receipt of a rollback order. Returns the number of the history that contains the order.
     async fn history_of(&self, order: &RollbackOrderV1) -> Result<u64, GateError> {
         let unproven = Refused::OrderNotProven;
         let proven = self.proven(order.transaction_id, &unproven).await?;
@@ -74,7 +76,8 @@ impl Gate {
         }
     }
 
-    /// Reports the outcome of a rollback.
+    /// Reports the outcome of a rollback, and the resource's current `head`. The inner `Result` is the journal's
+    /// answer.
     pub(crate) async fn answer(
         &self,
         order: &RollbackOrderV1,
@@ -119,13 +122,14 @@ fn last_reported(rollback: &OpenRollback) -> Option<RollbackStep> {
     rollback.answer.parse().ok().map(RollbackStep::Ended)
 }
 
-/// Returns the next step and the current object id of the ref. Leaves a symbolic ref to people.
+/// Returns the next step and the current object id of the ref. For a symbolic ref, the step is to
+/// report an unknown outcome, which leaves the ref to people.
 fn inspect(repository: &impl Repository, order: &RollbackOrderV1) -> Result<(RollbackStep, Vec<u8>), GateError> {
     let Some(git) = order.resource.git_ref() else {
         return Err(Refused::IntentMismatch.into());
     };
     match repository.head(&git.reference) {
-        Ok(now) => Ok((next_step(repository, order, &now)?, now)),
+        Ok(head) => Ok((next_step(repository, order, &head)?, head)),
         Err(GateError::Refused(Refused::AliasRef)) => {
             Ok((RollbackStep::Ended(OutcomeKind::OutcomeUnknown), Vec::new()))
         }
@@ -133,13 +137,16 @@ fn inspect(repository: &impl Repository, order: &RollbackOrderV1) -> Result<(Rol
     }
 }
 
+/// Like `rollback_step`, with two additions. For a revert, commits with the same files count as equal.
+/// And a rollback fails if this repository cannot carry out the order's plan.
 fn next_step(repository: &impl Repository, order: &RollbackOrderV1, head: &[u8]) -> Result<RollbackStep, GateError> {
     let mut head = head;
-    // After the revert of a later landing, the head is a new commit with the files of this landing.
+    // A revert adds a new commit. So after a later landing was reverted, the head is not this landing's
+    // commit, but has its files. Treat such a head as the order's commit that has the same files.
     if order.plan == RollbackPlan::Revert && head != order.new.0 && !head.is_empty() && !order.old.0.is_empty() {
-        for known in [&order.old.0, &order.new.0] {
-            if repository.has_same_files(head, known)? {
-                head = known;
+        for commit in [&order.old.0, &order.new.0] {
+            if repository.has_same_files(head, commit)? {
+                head = commit;
                 break;
             }
         }
@@ -168,26 +175,27 @@ pub(crate) async fn undo_all(
         let resource = order.resource.id();
         claims.iter().any(|it| it.claim.resource_id == resource)
     };
-    let mut left = 0;
+    let mut not_undone = 0;
     let mut failure = None;
-    // A revert compares files. After an error, an earlier landing could look undone before a later one is.
+    // The resources on which a rollback has ended with an error. Their other reverts must wait. A revert
+    // compares only files, so an earlier landing could look undone while a later landing is not undone yet.
     let mut interrupted = BTreeSet::new();
     for rollback in open {
         let resource = rollback.order.resource.id();
         let must_wait = rollback.order.plan == RollbackPlan::Revert && interrupted.contains(&resource);
         if busy(&rollback.order) || must_wait {
-            left += 1;
+            not_undone += 1;
             continue;
         }
         match undo_one(gate, repository, state, rollback).await {
-            Ok(is_undone) => left += usize::from(!is_undone),
+            Ok(is_undone) => not_undone += usize::from(!is_undone),
             Err(error) => {
                 interrupted.insert(resource);
                 failure = failure.or(Some(error));
             }
         }
     }
-    failure.map_or(Ok(left), Err)
+    failure.map_or(Ok(not_undone), Err)
 }
 
 /// Undoes one effect. Returns whether it is undone and the journal knows it.
@@ -198,7 +206,8 @@ async fn undo_one(
     rollback: &OpenRollback,
 ) -> Result<bool, GateError> {
     let order = &rollback.order;
-    let (mut next, mut now) = inspect(repository, order)?;
+    let (mut next, mut head) = inspect(repository, order)?;
+    // This outcome is reported already, and the order is still open. There is nothing new to report.
     if last_reported(rollback) == Some(next) {
         return Ok(false);
     }
@@ -212,13 +221,13 @@ async fn undo_one(
             state.accept_move(&resource, &accepted_move)?;
         }
         repository.swap(order)?;
-        (next, now) = inspect(repository, order)?;
+        (next, head) = inspect(repository, order)?;
     }
     let RollbackStep::Ended(outcome) = next else {
         return Err(GateError::Unavailable("ref_busy: another process keeps moving the ref".into()));
     };
-    let detail = reason(order, outcome, &now);
-    match gate.answer(order, (outcome, now), &detail).await? {
+    let detail = reason(order, outcome, &head);
+    match gate.answer(order, (outcome, head), &detail).await? {
         Ok(_) => {
             gate.notify(&format!("rollback of {} for latch {}: {outcome}", order.resource, order.latch_epoch));
             Ok(outcome == OutcomeKind::Done)

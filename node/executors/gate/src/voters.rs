@@ -1,4 +1,6 @@
-//! Asks several voters the same question and collects their answers.
+//! Asks several voters (nodes with a vote in Raft) the same question, and collects their answers.
+//!
+//! The gate does this whenever it must not rely on one node alone.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,7 +12,8 @@ use redlatch_link::nodes::CallError;
 
 use crate::refusal::GateError;
 
-/// How long the voters beyond a majority may take. It counts from the question, and not from the majority's answers.
+/// Once a majority has answered, the other voters have until this time. It is measured from the question, and not from
+/// the majority's answers.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
 
 /// Fewer than a majority of the voters answered. Holds the number of answers.
@@ -40,8 +43,8 @@ pub(crate) async fn answers<T>(
     let mut answers = Vec::new();
     loop {
         let wait = if answers.len() >= majority { STRAGGLER_WAIT } else { within };
-        let left = wait.saturating_sub(begun.elapsed());
-        let Ok(Some(answer)) = world::timeout(left, requests.next()).await else {
+        let time_left = wait.saturating_sub(begun.elapsed());
+        let Ok(Some(answer)) = world::timeout(time_left, requests.next()).await else {
             break;
         };
         // A failed call adds nothing.

@@ -1,4 +1,7 @@
 //! Runs git as the account that receives pushes, with its rights, home folder and git configuration.
+//!
+//! Root may install or probe the gate, but the result must show what a real push would meet. So if this process is
+//! root, git runs as the owner of the repository.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -37,7 +40,7 @@ pub(super) struct Account {
 }
 
 impl Account {
-    /// For root, the owner of the repository's folder. Otherwise the account of this process.
+    /// Returns the owner of the repository's folder if this process runs as root, and otherwise this process's account.
     pub(super) fn of(repository: &Path) -> Result<Account, Failure> {
         let folder = fs::metadata(repository).map_err(|source| FileError::Io {
             verb: "read",
@@ -83,7 +86,7 @@ impl Account {
         let mut child = started.map_err(|error| self.cannot_start(error))?;
         let call = async {
             if let Some(mut stdin) = child.stdin.take() {
-                // If git ends early, it gives the reason on standard error.
+                // Ignore a failed write. If git has ended early, it gives the reason on standard error.
                 let _ = stdin.write_all(input).await;
             }
             child.wait_with_output().await

@@ -1,4 +1,6 @@
-//! `redlatch gate attest`.
+//! `redlatch gate attest`: runs one command on one commit, and signs the result with a runner's key.
+//!
+//! The signed result is a *gate receipt*. In that name, and in `gate_id`, a gate is a named check, not the git gate.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,8 @@
-//! `redlatch gate claims`: the claims in the gate's state, for people. Asks no node.
+//! `redlatch gate claims`: lists the claims that the gate has stored, for people. Asks no node.
 //!
 //! A claim is open until the journal has its outcome. If the nodes lose the end of the journal, they may lose the claim
-//! of a branch that has moved. No process can judge such a branch: people compare it with what should be there.
+//! of a branch that has moved. Such a claim is listed as *lost*. No program can tell whether that branch is at the
+//! right commit, so people must check it.
 
 use std::path::Path;
 use std::time::Duration;

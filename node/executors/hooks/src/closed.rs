@@ -1,4 +1,5 @@
-//! Git's hook `proc-receive`: makes git refuse every push if the gate's other hooks do not run.
+//! Git's hook `proc-receive`: makes the gate *fail closed*, so that git refuses every push if the gate's other hooks do
+//! not run.
 //!
 //! Git silently skips a `pre-receive` hook that is missing or not executable, and moves the ref anyway. The setting
 //! `receive.procReceiveRefs` makes git call this hook as well, and git refuses the push if this hook is missing. The
@@ -7,6 +8,8 @@
 //! ```text
 //!   receive-pack ─▶ pre-receive ─▶ pass ─▶ proc-receive: has this push a pass? ─▶ git continues, or refuses
 //! ```
+//!
+//! A *pass* is the file that `pre-receive` writes when it accepts a push.
 //!
 //! The hook speaks git's packet protocol (gitprotocol-common): four hexadecimal digits for the length, then the text.
 //! `0000` ends a section.
@@ -22,7 +25,7 @@ pub(super) const NOT_ASKED: &str = "proc-receive: the gate was not asked";
 /// Maximum length of a packet, including the length field.
 const PACKET_MAX: usize = 65_520;
 
-/// Whether git or this hook refused a push because git skipped the gate.
+/// Whether git's `report` of a push says that git or this hook refused the push, because git skipped the gate.
 pub(super) fn is_refusal(report: &str) -> bool {
     report.contains(HOOK)
 }
@@ -36,7 +39,8 @@ pub(super) enum Verdict {
     Refused(&'static str),
 }
 
-/// Answers git. `judge` gets each line `old new ref`. Returns whether all refs were accepted.
+/// Runs the hook's side of the protocol. For each ref, `judge` gets git's line `old new ref`. Returns whether all refs
+/// were accepted.
 ///
 /// # Errors
 /// [`io::Error`] if git does not follow its documented protocol. Git then refuses the push.

@@ -1,4 +1,7 @@
-//! Checks regularly whether git still asks the gate, for `gate watch`, and reports the result.
+//! The part of `gate watch` that checks every minute whether git still asks the gate, and reports the result.
+//!
+//! The check is a *probe*: a test push that can never move a ref. Each round also compares the refs with the journal
+//! (a *survey*), deletes unneeded refs, and archives logs.
 //!
 //! ```text
 //!   probe, every minute ─▶ log (each change) · readiness `git` · metric · signal `gate/REPOSITORY` to the sentinel
@@ -35,7 +38,7 @@ const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
 /// Pause between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The last reported result of the probe.
+/// The results of the last round, and the places where they are reported.
 pub(super) struct Guard {
     /// Name of the repository.
     name: String,
@@ -43,9 +46,9 @@ pub(super) struct Guard {
     ready: Condition,
     is_asked: Gauge,
     moved: Gauge,
-    /// The moves without the gate that the journal has.
+    /// The refs that have moved without the gate, as last reported to the journal.
     drift: Vec<LandPayload>,
-    /// The moves that the sentinel has.
+    /// The moves in `drift` for which the sentinel has already received an alarm.
     signalled: Vec<LandPayload>,
     unused: UnusedRefs,
     /// The last fault, if any.
@@ -79,8 +82,9 @@ impl Guard {
             self.show_fault(fault.as_ref());
             // Read the configuration again each time. If it is unreadable, the probe has already reported that.
             if let Ok(configured) = LoadedGate::load(config).await {
-                // The rounds of the service report nodes that do not answer.
+                // For a repository on a forge, the relay makes the survey.
                 if !redlatch_relay::is_connected(config) {
+                    // Ignore an error. If the nodes do not answer, the main loop of `gate watch` reports that.
                     let _ = self.survey(&configured, repository).await;
                 }
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
@@ -94,11 +98,12 @@ impl Guard {
         }
     }
 
-    /// Records the result for `redlatch status`, and repeats a failed probe until it passes.
+    /// Records the result for `redlatch status`, and repeats a failed probe until it passes. Never returns.
     async fn follow_fault(&self, repository: &Path, mut has_failed: bool) -> Infallible {
         while has_failed {
             self.faults.note(&self.name, Probe::Git, Err("has hooks that do not work".to_owned()));
-            world::sleep(self.faults.pause(1)).await;
+            let repository_count = 1;
+            world::sleep(self.faults.pause(repository_count)).await;
             has_failed = probe_repository(repository).await.is_err();
         }
         self.faults.note(&self.name, Probe::Git, Ok(()));
@@ -112,6 +117,7 @@ impl Guard {
         let survey = gate.survey(|| repository.refs()).await?;
         self.moved.set(survey.moved.len());
         for name in self.unused.due(gate, &survey.refs, configured.unused_refs).await? {
+            // An empty new id deletes the ref.
             repository.update(&name, survey.refs.get(&name).map_or(&[], Vec::as_slice), &[], "redlatch: unused")?;
         }
 
@@ -123,6 +129,7 @@ impl Guard {
         Ok(())
     }
 
+    /// Shows the probe's result in the metric and the readiness, and logs it if it has changed.
     fn show_fault(&mut self, fault: Option<&Fault>) {
         self.is_asked.set(usize::from(fault.is_none()));
         let failure = fault.map(|it| &it.failure);
@@ -158,7 +165,7 @@ async fn compact_refs(repository: &Path) {
     let folder = repository.to_owned();
     let compacted = world::blocking(move || match Repository::open(&folder) {
         Ok(repository) => logs::archive(&repository, &repository.refs()?).and(repository.pack_refs()),
-        // The probe reports this.
+        // The probe already reports a repository that cannot be opened.
         Err(_) => Ok(()),
     });
     if let Err(error) = compacted.await {

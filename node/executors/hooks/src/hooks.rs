@@ -1,4 +1,8 @@
-//! The gate's git hooks, and `gate reconcile` for what interrupted pushes left open.
+//! The gate's git hooks, in the order in which git calls them during a push. This file also has `gate reconcile`, which
+//! finishes the claims and rollbacks that interrupted pushes have left open.
+//!
+//! Each hook is a separate process. When pre-receive accepts a push to a branch or tag, it writes a *pass* for the
+//! later hooks: a file that says until when the push may move its ref. A *free* ref is a ref that is not protected.
 //!
 //! ```text
 //!   pre-receive             ask actuator and nodes ▸ check receipt ▸ claim the effect ▸ exit 0
@@ -49,12 +53,14 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
         return Err(probe::answer(config, &repository).await);
     }
     let options = push_options()?;
-    if !options.iter().any(|it| it.starts_with("redlatch-")) && is_free(config, &updates).await {
+    let is_plain_push = !options.iter().any(|it| it.starts_with("redlatch-"));
+    if is_plain_push && is_free(config, &updates).await {
         let push = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
         return pass::issue(&repository.folder, &pass::for_free_refs(&push), Monotonic::now().plus(FREE_PASS_TIME));
     }
     let requests = update::requests(updates, &options)?;
     let is_landing = matches!(requests[..], [Push::Landing(..)]);
+    // Fast path for candidates, evidence and logs: if the running service confirms their senders, ask no node.
     if !is_landing
         && senders::are_confirmed(config, &stdin, &options).await
         && has_plain_objects(&repository, &requests).await
@@ -76,7 +82,8 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     Ok(())
 }
 
-/// Whether the objects of a push pass without a question to the nodes. Otherwise [`judge`] decides, and says why.
+/// Whether all objects of a push are valid and change no submodules, so that the gate can accept them without asking
+/// the nodes. If not, [`judge`] decides, and gives the reason for a refusal.
 async fn has_plain_objects(repository: &Repository, requests: &[Push]) -> bool {
     for request in requests {
         let is_plain = match request {
@@ -92,6 +99,7 @@ async fn has_plain_objects(repository: &Repository, requests: &[Push]) -> bool {
     true
 }
 
+/// Accepts or refuses one ref of a push. `subjects` caches the enrolled subjects for the other refs of the push.
 async fn judge(
     configured: &mut LoadedGate,
     repository: &Repository,
@@ -141,13 +149,14 @@ async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository)
     let Ok(state) = configured.state(Duration::ZERO).await else {
         return;
     };
-    // The objects of this push are not accepted yet.
+    // Use the repository without the objects of this push, because git has not accepted them yet.
     let settled = reconcile(&configured.gate, &repository.without_push(), &state).await;
     if let Err(error) = settled {
         note(&format!("redlatch: an earlier landing or rollback is not settled yet: {error}"));
     }
 }
 
+/// Checks and claims a landing, and then writes the pass with which git may move the ref.
 async fn land(
     configured: &mut LoadedGate,
     repository: &Repository,
@@ -171,12 +180,12 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let folder = HookEnvironment::of_process().directory;
     let folder = folder.unwrap_or_else(|| ".".into());
     let is_free = push.as_ref().is_some_and(|it| pass::check(Path::new(&folder), &pass::for_free_refs(it)).is_ok());
-    // The last hook checks the age of this pass.
-    let is_passed = push.is_some_and(|it| pass::exists(Path::new(&folder), &it));
+    // Here the pass only has to exist. The hook reference-transaction checks later whether it has expired.
+    let has_pass = push.is_some_and(|it| pass::exists(Path::new(&folder), &it));
     let judge = |command: &str| match command.rsplit(' ').next() {
-        // Git itself would refuse to rewrite or delete a branch of this repository.
+        // The hook moves a free ref itself. With the gate's settings, git would refuse to rewrite or delete any branch.
         _ if is_free => move_free_ref(Path::new(&folder), command),
-        Some(reference) if is_passed || !is_branch_or_tag(reference.as_bytes()) => Verdict::Allowed,
+        Some(reference) if has_pass || !is_branch_or_tag(reference.as_bytes()) => Verdict::Allowed,
         _ => Verdict::Refused(closed::NOT_ASKED),
     };
     let mut input = std::io::stdin().lock();
@@ -194,12 +203,12 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     }
 }
 
-/// Whether only a landing moves this ref, if it is protected.
+/// Whether this ref is a branch or a tag. If such a ref is protected, only a landing may move it.
 fn is_branch_or_tag(reference: &[u8]) -> bool {
     [BRANCHES, TAGS].iter().any(|it| reference.starts_with(it.as_bytes()))
 }
 
-/// Whether a line of a hook's input ends with such a ref.
+/// Whether a hook's input updates a branch or a tag. Each line of the input ends with the name of a ref.
 fn has_branch_or_tag(stdin: &[u8]) -> bool {
     let lines = stdin.split(|byte| *byte == b'\n');
     lines.filter_map(|line| line.rsplit(|byte| *byte == b' ').next()).any(is_branch_or_tag)
@@ -222,8 +231,8 @@ fn move_free_ref(folder: &Path, command: &str) -> Verdict {
 /// [`GateError`] if a branch would move although the gate's answers have expired, and new answers do not permit it.
 pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError> {
     let stdin = read_stdin()?;
-    // Without a push, a program on this host moves the ref in the repository's folder. The gate does not guard against
-    // that.
+    // If no push has called this hook, a program on this host is moving the ref directly in the repository's folder.
+    // The gate does not guard against that.
     let Some(push) = pusher::this_push()? else {
         return Ok(());
     };
@@ -232,7 +241,9 @@ pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError
     }
     let folder = HookEnvironment::of_process().directory.unwrap_or_else(|| ".".into());
     match pass::check(Path::new(&folder), &push) {
-        // The gate deletes a pass before it looks for git's lock. So it has not taken this push for gone, and now cannot.
+        // The pass has expired, but still exists, so it is safe to ask again. Before the gate concludes that a push has
+        // ended, it deletes the pass, and then checks that git holds no lock. The pass shows that the gate has not
+        // concluded so yet, and git's lock prevents it from now on.
         Err(_) if pass::exists(Path::new(&folder), &push) => {
             let mut configured = LoadedGate::open(config).await?;
             let state = configured.state(configured.gate.bounds().deadline).await?;
@@ -274,7 +285,7 @@ pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<Pe
     let state = configured.state(gate.bounds().deadline).await?;
     let mut pending = reconcile(gate, &repository, &state).await?;
     pending.claims += settle_unstored(gate, &repository, &state).await?;
-    // Nodes of an earlier build or level know nothing of drift.
+    // Ignore a failed survey, because nodes of an earlier build or feature level do not support surveys.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;
         if let Some(drift) = drift_text(&survey.moved) {

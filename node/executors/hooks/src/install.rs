@@ -1,4 +1,7 @@
-//! Installs the gate in a bare repository: its git hooks, and the git settings that they need.
+//! `redlatch gate install`: installs the gate in a bare repository, and checks such an installation.
+//!
+//! The gate consists of git hooks, and of the git settings that they need. The check ends with a *probe*: a test push
+//! that shows whether git really asks the gate.
 
 mod forge;
 
@@ -26,7 +29,7 @@ const SETTINGS: [(&str, &str); 9] = [
     // Relative, so that the hooks move with the repository. Without this setting, hooks of the account or of the system
     // could replace them.
     (HOOKS_PATH, "hooks"),
-    // Git refuses every push if it does not find the gate's hooks or may not execute them.
+    // With this setting, git refuses every push if it does not find the gate's hooks or may not execute them.
     (closed::SETTING, "refs"),
     ("receive.advertisePushOptions", "true"),
     ("receive.denyDeletes", "true"),
@@ -38,14 +41,15 @@ const SETTINGS: [(&str, &str); 9] = [
     ("core.fsync", "committed,reference"),
 ];
 
-/// Git settings on which no decision depends, so [`check`] does not ask for them. Each is added after the other values of
-/// its key.
+/// Git settings on which no decision depends, so [`check`] does not require them. Each value is added after the
+/// existing values of its key, and does not replace them.
 const OPTIONAL_SETTINGS: [(&str, &str); 3] = [
     // Lets git's protocol 0 fetch a landed commit by its id, as protocol 2 always does.
     ("uploadpack.allowReachableSHA1InWant", "true"),
     // A push neither lists the archives of logs nor reads them.
     ("receive.hideRefs", LOG_ARCHIVES),
-    // During a push, the repository is an alternate of its own quarantine. Git would read all refs a second time.
+    // During a push, git keeps the new objects in a temporary folder, and treats the repository as an alternate store
+    // of that folder. Without this setting, git would therefore read all refs a second time.
     ("core.alternateRefsPrefixes", BRANCHES),
 ];
 
@@ -105,7 +109,8 @@ pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateEr
     Ok(probe(&repository).await.map_err(|fault| fault.failure)?)
 }
 
-/// Whether a hook uses this configuration file. Earlier releases wrote the path with its links resolved.
+/// Whether a hook's `text` uses this configuration file. Also accepts the path with its links resolved, because earlier
+/// releases wrote it that way.
 fn uses_configuration(text: &str, config: &Path) -> Result<bool, GateError> {
     let resolved = config.canonicalize().unwrap_or_else(|_| config.to_owned());
     let named = quoted(&absolute(config)?)?;
@@ -124,6 +129,7 @@ fn differs(what: &str) -> GateError {
     Failure::new(ExitCode::Error, text).hint("run redlatch gate install again").into()
 }
 
+/// Fails if the hook exists, and redlatch did not write it.
 fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
     match fs::read_to_string(hook) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
@@ -137,7 +143,8 @@ fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
     }
 }
 
-/// Replaces a hook atomically. Git silently skips a hook that is not executable, so there must be no such moment.
+/// Replaces a hook atomically. The new file is made executable before it gets the hook's name, because git silently
+/// skips a hook that is not executable.
 fn write_hook(path: &Path, text: &str) -> Result<(), GateError> {
     let temporary = path.with_extension("new");
     file::replace_file(&temporary, text.as_bytes(), Access::Public).map_err(Failure::from)?;

@@ -68,7 +68,7 @@ impl ProcessError for HookSkipped {
     }
 }
 
-/// The text of a hook that `gate install` wrote and that git would run.
+/// Checks that git would run this hook, and that `gate install` wrote it. Returns the hook's text.
 ///
 /// # Errors
 /// [`GateError`] with the reason why git would skip the hook.
@@ -82,6 +82,7 @@ pub(super) fn find(repository: &Path, hook: &str) -> Result<String, GateError> {
     Ok(read_own_hook(hooks.join(hook)).map_err(Failure::from)?)
 }
 
+/// Reads a hook. Fails if the hook is missing, was not written by redlatch, or is not executable.
 pub(super) fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -1,7 +1,8 @@
 //! `mcp --few-tools`: a short list of tools, because a model reads the whole list in every session.
 //!
-//! The list has the tools that the agent needs when the server starts, and no schemas of answers. The tool `more`
-//! describes and calls all other tools. So the list never has to change, which some hosts would not notice.
+//! When the MCP server starts, it finds out which tools the agent needs. It lists only those tools, and leaves out the
+//! schemas of their answers. One extra tool, `more`, describes and calls all unlisted tools. So the list never has to
+//! change during a session. That matters, because some hosts (the programs that run an agent) would miss a change.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ const ABOUT_MORE: &str = "Reaches redlatch's other tools. \
 /// The name of the tool whose answer is short, unless the argument [`MANIFEST`] is true.
 pub(super) const STATUS: &str = "status";
 const MANIFEST: &str = "manifest";
-/// What `more` says about each tool that the list may lack.
+/// The name and purpose of each tool that may be unlisted. The description of `more` quotes these purposes.
 const PURPOSES: [(&str, &str); 18] = [
     ("actions", "list deployments and other commands that redlatch runs for you after approval"),
     ("call", "ask for such a command"),
@@ -44,17 +45,22 @@ const PURPOSES: [(&str, &str); 18] = [
     ("apply", "turn a patch into a commit, without landing it"),
     ("jobs", "list indexing jobs"),
 ];
-/// How long the nodes may delay the start.
+/// How long the starting server waits for the nodes to report the facts in `Needs`.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Keywords that the short list leaves out. The server still checks the arguments, and names the broken rule.
+/// JSON Schema keywords that the short list leaves out. The server still checks the arguments against these rules, and
+/// its error says which rule an argument breaks.
 const DETAILS: [&str; 4] = ["pattern", "default", "minimum", "maximum"];
 
 /// The facts that decide which tools are listed. An unknown fact counts as true.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Needs {
+    /// The brain's program is installed.
     has_brain: bool,
+    /// One of the agent's scopes has an effector, so the agent can make guarded calls.
     has_calls: bool,
+    /// The agent has a live mission.
     has_mission: bool,
+    /// The service of a git gate runs, so there is a landing queue.
     has_queue: bool,
 }
 
@@ -76,8 +82,8 @@ impl Needs {
         };
         Needs {
             has_brain,
-            has_calls: signer.ok().is_none_or(|(own, rules)| {
-                own.subject.scopes.iter().any(|scope| rules.effector_address(scope).is_some())
+            has_calls: signer.ok().is_none_or(|(agent, rules)| {
+                agent.subject.scopes.iter().any(|scope| rules.effector_address(scope).is_some())
             }),
             has_mission: !matches!(mission, Ok(None)),
             has_queue: queue.ok().is_none_or(|it| !it.carriers.is_empty()),
@@ -99,6 +105,7 @@ impl Needs {
         CATALOG.iter().filter(move |it| !self.lists(it.name))
     }
 
+    /// Returns the short list: the listed tools, followed by `more`.
     pub(super) fn tools(self) -> Vec<Tool> {
         let listed = CATALOG.iter().filter(|it| self.lists(it.name));
         let purposes = PURPOSES.iter().filter(|(name, _)| !self.lists(name));
@@ -113,14 +120,16 @@ impl Needs {
             "required": ["tool"],
             "additionalProperties": false,
         });
-        // It may reach `call`.
+        // `more` may run the tool `call`, so it gets the same cautious hints as `call`.
         let hints = ToolAnnotations::new().read_only(false).destructive(true).idempotent(false);
         let more = Tool::new(MORE, ABOUT_MORE, input.as_object().cloned().unwrap_or_default()).with_annotations(hints);
         listed.map(|it| super::tool(it, short_input(it))).chain([more]).collect()
     }
 
-    /// The tool that a call of `more` names, and its arguments. Refuses a listed tool, because the host may have rules
-    /// for that tool's name.
+    /// Parses the arguments of `more`. Returns the requested tool and the arguments for that tool. Without such
+    /// arguments, the agent only wants the tool's description.
+    ///
+    /// Refuses a listed tool. The host may have rules for that tool's name, and a call through `more` would avoid them.
     pub(super) fn read_more(self, arguments: Arguments) -> Result<(&'static Operation, Option<Arguments>), Failure> {
         let more = serde_json::from_value::<More>(Value::Object(arguments));
         let more = more.map_err(|error| usage(format!("invalid arguments: {error}")))?;
@@ -149,7 +158,8 @@ pub(super) fn describe(operation: &Operation) -> Reply<Value> {
     Reply::new(State::Done, data, Next::say("To call this tool, use `more` again, with `arguments`."))
 }
 
-/// Removes the argument `manifest`, and returns its value. Leaves an invalid one, which the tool then refuses.
+/// Removes the argument `manifest`, and returns whether it was true. If its value is neither a boolean nor null, the
+/// argument stays, so that the tool `status` refuses the call.
 pub(super) fn take_manifest(arguments: &mut Arguments) -> bool {
     let is_wanted = arguments.get(MANIFEST) == Some(&Value::Bool(true));
     arguments.retain(|name, it| name != MANIFEST || !(it.is_boolean() || it.is_null()));
@@ -169,6 +179,7 @@ pub(super) fn short_status(whole: &Value) -> Value {
     })
 }
 
+/// Returns a tool's input schema for the short list, without the `DETAILS`. `status` gains the argument `manifest`.
 fn short_input(operation: &Operation) -> Arguments {
     let mut input = operation.input.clone();
     if operation.name == STATUS {

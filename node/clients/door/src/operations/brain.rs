@@ -1,4 +1,8 @@
-//! The operations of the brain. Each starts `redlatch-brain` on the agent's clone, and asks no node itself.
+//! The tools with which an agent uses the brain, such as `seek`, `impact` and `remember`.
+//!
+//! Each operation starts the program `redlatch-brain` on the agent's clone, and asks no node itself. The first request
+//! can be slow, because the brain must first index (*ingest*) the repository. The call then answers `waiting`, and
+//! the request goes on in `questions.rs`. This file also writes each reply's `next`: the advice on what to do next.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,16 +23,17 @@ use crate::questions::ID_PREFIX;
 use crate::reply::{Arguments, Next, Reply, State};
 use crate::words::usage;
 
-/// How long a call waits at least, because every answer needs the start of a program.
+/// The shortest time limit for a call's wait. Even a quick answer has to wait for the brain's program to start.
 const WAIT_MIN: Duration = Duration::from_secs(2);
-/// How long it waits at most. The check that the key is an agent's can add to this time.
+/// The longest time limit for a call's wait. The check that the key belongs to an agent can add to this time.
 const WAIT_MAX: Duration = Duration::from_secs(15);
-/// How long one request may take, with the first ingest of a large repository.
+/// How long one request may take, including the first ingest of a large repository.
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// Longest name from the repository in `next`.
+/// The longest name from the repository, such as a path, that `next` may quote.
 const NAME_BYTES_MAX: usize = 200;
 
-// The whole schema of an answer would cost an agent more context than most answers do.
+// The brain's answer. Only `verdict` is in the schema, because the whole schema would use more of an agent's context
+// than most answers do.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Found {
     /// act, verify or abstain.
@@ -37,6 +42,7 @@ pub(crate) struct Found {
     rest: Arguments,
 }
 
+/// Defines one operation for each `name: Input` pair. The operation sends its input to the brain.
 macro_rules! operations {
     ($($name:ident: $input:ident),*) => {$(
         pub(crate) async fn $name(door: Arc<Door>, input: $input) -> Result<Reply<Found>, Failure> {
@@ -71,7 +77,8 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
     reply
 }
 
-/// The open requests of this door, and the jobs of the service. This call does not queue behind the open requests.
+/// The operation `jobs`. Lists, shows or cancels jobs, or starts a refresh. A job is either an open request of this
+/// server, or a job of the brain's service. Unlike other operations, this one does not wait for the open requests.
 pub(crate) async fn jobs(door: Arc<Door>, input: Jobs) -> Result<Reply<Arguments>, Failure> {
     input.validate().map_err(usage)?;
     let is_list = input == Jobs::default();
@@ -88,6 +95,7 @@ pub(crate) async fn jobs(door: Arc<Door>, input: Jobs) -> Result<Reply<Arguments
     Ok(Reply::new(State::Done, Arguments::from_iter([("jobs".to_owned(), json!(jobs))]), next))
 }
 
+/// Makes the brain's program use the same configuration as this server, so that it acts as the same agent.
 fn as_agent(brain: Brain, options: &Common) -> Brain {
     let brain = brain.with_variables();
     match (&options.config, &options.dir) {
@@ -97,6 +105,7 @@ fn as_agent(brain: Brain, options: &Common) -> Brain {
     }
 }
 
+/// Turns the outcome of a request into the agent's reply. `Ok(None)` means that the brain is still working.
 fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<Found> {
     match outcome {
         Ok(Some(answer)) => {
@@ -109,7 +118,7 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
         Ok(None) => Reply {
             state: State::Waiting,
             code: None,
-            next: call(
+            next: call_again(
                 "The code index still reads the repository, and goes on meanwhile. Ask again with the same arguments.",
                 request,
             ),
@@ -124,14 +133,16 @@ fn reply(request: &Request, outcome: Result<Option<Answer>, Failure>) -> Reply<F
     }
 }
 
-/// The call for a request. Each tool has the name of its request.
-fn call(text: &str, request: &Request) -> Next {
+/// Returns the advice to send `request` again. As JSON, a request is an object with one member, whose name is the tool
+/// and whose value is the arguments.
+fn call_again(text: &str, request: &Request) -> Next {
     let request = json!(request);
     let named = request.as_object().and_then(|it| it.iter().next());
     named.map_or(Next::say(text), |(tool, arguments)| Next::call(text, tool, arguments.clone()))
 }
 
-/// Following `next` always ends, and never writes or lands anything.
+/// Returns the advice that follows an answer. An agent that always makes the suggested call gets into no loop, and
+/// never writes or lands anything.
 fn next(request: &Request, answer: &Answer) -> Next {
     let commit = answer.candidate.as_ref().and_then(|it| it.commit.as_ref());
     let text = match (request, answer.verdict) {
@@ -165,7 +176,10 @@ fn next(request: &Request, answer: &Answer) -> Next {
     Next::say(text)
 }
 
-/// Only redlatch writes `next`, so a name that could be a sentence stays in `untrusted_data`.
+/// Returns the advice to read the best hits with `context`. An *anchor* is a hit's place: `PATH:FIRST-LAST`.
+///
+/// The agent trusts `next`, but anchors come from the repository. So the advice quotes only plain anchors. An anchor
+/// that could be read as a sentence appears only in `untrusted_data`.
 fn read_hits(answer: &Answer) -> Next {
     let is_plain = |name: &String| {
         let is_allowed = |it: char| it.is_alphanumeric() || "/._-+@:".contains(it);

@@ -1,4 +1,7 @@
-//! Guarded calls. The journal and the effector have their whole state, so the door keeps nothing.
+//! The tools for guarded calls, which are commands that an effector runs for the agent after approval.
+//!
+//! `actions` lists the commands, `call` proposes one, and `wait` waits for its end. The journal and the effector store
+//! the whole state of a guarded call, so this server stores nothing.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +20,7 @@ use crate::context::Door;
 use crate::reply::{Next, Reply, State, shortened};
 use crate::words::{Key, parse, usage};
 
-/// Longest output in an answer.
+/// The most characters of a command's output that an answer contains.
 const OUTPUT_CHARS_MAX: usize = 16_000;
 
 #[derive(Deserialize, JsonSchema)]
@@ -46,7 +49,9 @@ pub(crate) struct Call {
 
 pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Actions>, Failure> {
     let actions = door.client.actions().await?;
-    let (state, text) = match (actions.actions.is_empty(), actions.unanswered.is_empty()) {
+    let has_no_actions = actions.actions.is_empty();
+    let all_effectors_answered = actions.unanswered.is_empty();
+    let (state, text) = match (has_no_actions, all_effectors_answered) {
         (false, _) => (State::Done, "Ask for one of these with `call`."),
         (true, true) => (State::Done, "You have no guarded action. Only your user can add one."),
         (true, false) => (State::Unavailable, "The service that runs the actions does not answer. Tell your user."),
@@ -54,15 +59,17 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
     Ok(Reply::new(state, actions, Next::say(text)))
 }
 
+/// The operation `call`. Proposes a guarded call, and waits for a limited time for its end.
 pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>, Failure> {
     let begun = Monotonic::now();
-    let given = |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
-    let inputs = given(request.inputs).map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
+    let without_nulls =
+        |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
+    let inputs = without_nulls(request.inputs).map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
     let run = if request.again { call::Run::Again } else { call::Run::First };
     let request = call::Call {
         action: request.action,
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
-        arguments: given(request.arguments).collect(),
+        arguments: without_nulls(request.arguments).collect(),
         inputs: inputs.collect::<Result<_, Failure>>()?,
         event_id: request.key.as_ref().map(Key::event_id),
         is_event_id_generated: request.key.as_ref().is_some_and(Key::is_generated),
@@ -82,7 +89,8 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
     Ok(reply)
 }
 
-/// The answer to a repeat, with what the agent may know of the earlier call.
+/// Returns the reply to a call that was refused because it repeats an earlier call. `earlier` is as much of that call
+/// as this agent may read.
 fn refused_repeat(failure: Failure, earlier: Option<Called>) -> Reply<Called> {
     let next = match &earlier {
         Some(it) if it.is_open() => {
@@ -96,12 +104,14 @@ fn refused_repeat(failure: Failure, earlier: Option<Called>) -> Reply<Called> {
     Reply { next, untrusted_data: earlier.map(readable), ..failure.into() }
 }
 
+/// Removes colour codes from the call's output, and shortens the output.
 fn readable(called: Called) -> Called {
     let shown = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
     Called { output: called.output.as_deref().map(shown), ..called }
 }
 
-/// Refuses a file outside the clone. A caller over REST must not send the server's other files, such as its key.
+/// Returns the real path of an input file. Refuses a file outside the clone or inside `.git`. Otherwise a REST caller
+/// could make the server upload other files, such as the agent's key.
 fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
     let clone = clone.canonicalize().map_err(FileError::io("find", clone))?;
     let is_inside = |file: &PathBuf| {
@@ -111,8 +121,9 @@ fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
     found.ok_or_else(|| usage(format!("{path:?} is not a file in the clone: copy the input there")))
 }
 
+/// Waits for the end of a guarded call. Answers `waiting` once `door.wait` has passed since `begun`.
 pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) -> Reply<Called> {
-    let again = |text| Next::call(text, "wait", json!({ "call": intent.to_string() }));
+    let wait_again = |text| Next::call(text, "wait", json!({ "call": intent.to_string() }));
     let ended = door.client.await_call(intent, door.wait.saturating_sub(begun.elapsed())).await;
     let reply = match ended {
         Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
@@ -122,7 +133,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             } else {
                 "The call goes on. Wait for it."
             };
-            let next = again(text);
+            let next = wait_again(text);
             Reply::new(State::Waiting, *called, next)
         }
         Err(Unsuccessful { failure, answer }) => {
@@ -138,7 +149,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
                     reply.next = Next::call(text, "status", Value::Null);
                 }
                 (None, _) if reply.is_interrupted() => {
-                    reply.next = again("An outage has interrupted the wait. Wait again.")
+                    reply.next = wait_again("An outage has interrupted the wait. Wait again.")
                 }
                 _ => {}
             }

@@ -1,4 +1,6 @@
-//! The operations that only read: the state, a log, a receipt, the journal, the agent's cases.
+//! The tools with which an agent only reads: `status`, `check_log`, `receipt`, `journal` and `autonomy`.
+//!
+//! The *manifest* in the answer of `status` is the list of facts about the organism, each with its source and age.
 
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
@@ -23,8 +25,9 @@ use crate::words::{Digits, GitName, Number, parse, usage};
 const LOG_BYTES_MAX: usize = 16 << 10;
 /// How long `status` waits for the nodes.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long the signatures of a receipt may take.
+/// How long `receipt` waits for the signatures that a receipt needs.
 const RECEIPT_WAIT: Duration = Duration::from_secs(10);
+/// How many events `journal` returns if the agent sets no limit.
 const PAGE_DEFAULT: u8 = 20;
 
 #[derive(Deserialize, JsonSchema)]
@@ -56,7 +59,8 @@ impl Overview {
     fn new(manifest: Manifest, queue: Option<OwnQueue>) -> Overview {
         let [branch, checks] = ["landing_ref", "checks"].map(|name| manifest.fresh(name).map(str::to_owned));
         let mut overview = Overview { branch, checks, queue, manifest };
-        // Readers check the digest against the whole object.
+        // Compute the digest again, because readers check it against the whole overview, not only against the manifest.
+        // The digest covers the object with an empty `manifest_sha256`.
         overview.manifest.manifest_sha256.clear();
         overview.manifest.manifest_sha256 = Digest::of(json!(overview).to_string().as_bytes()).to_string();
         overview
@@ -69,6 +73,8 @@ fn own_queue(queue: &Queue, agent: &str) -> OwnQueue {
     OwnQueue { waiting: queue.entries.len(), yours }
 }
 
+/// The operation `status`. Returns the overview, and advice. The advice is about the first of these that applies: a
+/// stop, an outage, the agent's mission, or else landing.
 pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview>, Failure> {
     let client = door.client.with_deadline(STATUS_TIMEOUT);
     let (manifest, stop, mission, signer, queue) = futures::join!(
@@ -80,11 +86,13 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview
     );
     let manifest = manifest?;
     let subject = signer.ok().map(|(it, _)| it.subject);
-    let queue = queue.ok().zip(subject.as_ref()).map(|(queue, own)| own_queue(&queue, own.subject_id.as_str()));
+    let queue = queue.ok().zip(subject.as_ref()).map(|(queue, agent)| own_queue(&queue, agent.subject_id.as_str()));
     let scopes = subject.map(|it| it.scopes).unwrap_or_default();
-    let is_own = |it: &Problem| it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository);
+    // A problem without a repository concerns all repositories.
+    let concerns_agent =
+        |it: &Problem| it.repository.is_empty() || scopes.iter().any(|scope| scope.as_str() == it.repository);
     let has_open_red = manifest.problems.iter().any(Problem::is_open_red);
-    let has_outage = manifest.problems.iter().any(|it| it.effect == Effect::Unavailable && is_own(it));
+    let has_outage = manifest.problems.iter().any(|it| it.effect == Effect::Unavailable && concerns_agent(it));
     let (state, next) = match (stop, mission) {
         (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
         (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),
@@ -134,21 +142,24 @@ pub(crate) struct Log {
     end: String,
 }
 
+/// The operation `check_log`. Returns the end of a check's log.
 pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<Log>, Failure> {
-    let of = CheckedCommit {
+    let commit = CheckedCommit {
         commit: which.commit.map_or("HEAD".to_owned(), |it| it.0),
         repository: None,
         repo: String::new(),
         source: PathBuf::from("."),
     };
     let digest = match which.log {
-        Some(typed) => Some(door.client.find_log(&of, &parse("log", &typed.0)?).await?),
+        Some(typed) => Some(door.client.find_log(&commit, &parse("log", &typed.0)?).await?),
         None => None,
     };
-    let (read, checks) = futures::join!(door.client.check_log(&of, digest), Box::pin(door.client.latest_checks(&of)));
+    let (read, checks) =
+        futures::join!(door.client.check_log(&commit, digest), Box::pin(door.client.latest_checks(&commit)));
     let tries = checks.map(|it| it.tries).unwrap_or_default();
     let is_running = tries.iter().any(|it| matches!(it.state.as_str(), "waiting" | "running"));
     let mut read = match read {
+        // The commit has no log yet, because its check has not ended.
         Err(failure) if failure.code == ExitCode::Usage && digest.is_none() && is_running => {
             let next = Next::say("The check still runs. Call `wait` with the `landing` in the answer of `land`.");
             return Ok(Reply { next, ..usage("a check has no log until it ends").into() });
@@ -184,6 +195,7 @@ pub(crate) struct Receipt {
     receipt: String,
 }
 
+/// The operation `receipt`. Returns the receipt for the latest step of an intent.
 pub(crate) async fn receipt(door: Arc<Door>, which: WhichIntent) -> Result<Reply<Receipt>, Failure> {
     let intent = door.client.find_intent(&parse("intent", &which.intent.0)?).await?;
     let report = door.client.intent(intent).await?;
@@ -214,7 +226,8 @@ pub(crate) struct Page {
 
 pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<Page>, Failure> {
     let mut cursor = which.cursor.map(|it| it.value());
-    let mut leaves = door.client.leaves(cursor, false).await?;
+    let waits_for_new_leaves = false;
+    let mut leaves = door.client.leaves(cursor, waits_for_new_leaves).await?;
     let mut events = Vec::new();
     let limit = which.limit.map_or(PAGE_DEFAULT, NonZeroU8::get);
     while events.len() < limit.into() {
@@ -241,12 +254,13 @@ pub(crate) struct OwnAutonomy {
     standings: Vec<serde_json::Map<String, Value>>,
 }
 
+/// The operation `autonomy`. Counts the agent's cases, and returns its track records (*standings*).
 pub(crate) async fn autonomy(door: Arc<Door>, _: Nothing) -> Result<Reply<OwnAutonomy>, Failure> {
     let mut ledger =
         door.ledger.try_lock().map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
-    let own = door.client.for_call().await?.signer().await?.0.subject;
+    let agent = door.client.for_call().await?.signer().await?.0.subject;
     let report = door.client.autonomy(&mut ledger, None).await?;
-    let standings = report.standings.iter().filter(|it| it.subject == own.subject_id.as_str());
+    let standings = report.standings.iter().filter(|it| it.subject == agent.subject_id.as_str());
     let answer = OwnAutonomy {
         is_measured: report.rule.is_some(),
         standings: standings.filter_map(|it| json!(it).as_object().cloned()).collect(),

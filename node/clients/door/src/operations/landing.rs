@@ -1,11 +1,17 @@
-//! Landings that take longer than a call. A task lands the commit and keeps a record, and calls only read that record.
+//! The tools with which an agent lands a commit: `land`, `wait`, `withdraw` and `queue`.
+//!
+//! A landing can take much longer than one call of a tool may. So a background *task* lands the commit, and writes its
+//! progress to a *record*, which is a file in the clone's git folder. The calls only watch that record.
+//! The record's *end* is the final reply. A *slot* is the record's file together with a lock, which the running task
+//! holds. If a server dies, a new task continues from the record.
 //!
 //! ```text
 //!   land ─▶ record ─▶ task: checks ─▶ event id in the record ─▶ intent ─▶ decision ─▶ push ─▶ end in the record
 //!   wait, or a new server ─▶ record without an end or a task ─▶ new task, with that event id
 //! ```
 //!
-//! With a landing queue the task only submits a request and watches it, so the landing also ends without a server.
+//! With a landing queue, the task only submits a request and watches it. The landing then finishes even if this server
+//! has exited.
 
 use std::fs::File;
 use std::path::Path;
@@ -28,11 +34,11 @@ use crate::context::{Door, LANDINGS_MAX};
 use crate::reply::{Next, Reply, State};
 use crate::words::{Digits, GitName, Id, Key, Mission, parse, usage};
 
-/// Pause between two looks at a record.
+/// Pause between two reads of a record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between two searches for landings without a task.
 const RESUME_INTERVAL: Duration = Duration::from_secs(30);
-/// Persons have one hour for a decision, and the gate has another one.
+/// How long a landing's intent can stay usable. Persons have one hour to decide, and the git gate has one more hour.
 const INTENT_LIFE_MS: u64 = 2 * 60 * 60 * 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -86,11 +92,14 @@ pub(crate) struct Landing {
     location: Option<Location>,
 }
 
+/// The stored state of one landing.
 #[derive(Clone, Serialize, Deserialize)]
 struct Record {
-    /// `key` is removed. If the caller gave no key, `commit` is a full id.
+    /// The arguments of `land`, without `key`. If the caller gave neither a key nor a pull request, `commit` is
+    /// resolved to a full id.
     request: Land,
-    /// The caller's name for the commit, which leads to a repaired commit too.
+    /// The name that the caller gave as `commit`, such as a branch. `None` if the caller gave an id, or nothing.
+    /// After a failed check, the advice uses this name, because the name will also point to the repaired commit.
     name: Option<GitName>,
     landing: Landing,
     /// Stored before the proposal is sent, so a later task finds the same intent.
@@ -98,19 +107,22 @@ struct Record {
     waits_for_persons: bool,
     /// When the event id was stored, in milliseconds since 1970.
     proposed_at_ms: u64,
+    /// The final reply. `None` while a task runs, or if the task's server has died.
     end: Option<Reply<Landing>>,
 }
 
 /// Why a call looks at a landing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
+    /// The call only waits, and returns any end that the record has.
     Wait,
-    /// It tries a refused landing again.
+    /// `land` without a key, which tries a refused landing again.
     Land,
-    /// It gets the first outcome.
+    /// `land` with a key, which returns the outcome of the first call with that key.
     LandWithKey,
 }
 
+/// The operation `land`. Starts a landing, or finds the same landing again, and waits for a limited time for its end.
 pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
     let store = Store::open(&door.client)?;
     let git = Git::in_folder(Path::new("."));
@@ -122,7 +134,8 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
     let (key, purpose) = match request.key.take() {
         Some(key) => (key, Purpose::LandWithKey),
         None => {
-            // The current branch decides the default of `ref`.
+            // Derive the key from the request, so that the same request finds the same record. The key includes the
+            // current branch, because that branch decides the default of `ref`.
             let mut branch = None;
             if request.pull_request.is_none() {
                 request.commit = Some(GitName(commit.clone()));
@@ -154,22 +167,25 @@ pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, 
     follow(door, &slot, slot.read()?.ok_or_else(unknown)?, Purpose::Wait).await
 }
 
-/// Continues each landing whose intent may still count, and that has no task. Persons may approve it at any time.
+/// Runs as long as the server. Starts a task for each unfinished landing that has no task, if its intent may still be
+/// usable. Persons may approve that intent at any time, and a task must then push the commit. A landing in the queue
+/// needs no task.
 pub(crate) async fn resume(door: Arc<Door>) {
-    let is_open = |it: &Record| {
-        // A server can die before it has noted the intent.
-        (it.landing.intent.is_some() || it.end.is_none())
-            && it.event_id.is_some()
-            && it.landing.request.is_none()
-            && world::now_unix_ms().saturating_sub(it.proposed_at_ms) < INTENT_LIFE_MS
-            && it.end.as_ref().is_none_or(Reply::is_interrupted)
+    let needs_task = |record: &Record| {
+        // A record without an end may have an intent that it does not list: the server can die before it stores it.
+        let may_have_intent = (record.landing.intent.is_some() || record.end.is_none()) && record.event_id.is_some();
+        let is_queued = record.landing.request.is_some();
+        may_have_intent
+            && !is_queued
+            && world::now_unix_ms().saturating_sub(record.proposed_at_ms) < INTENT_LIFE_MS
+            && record.end.as_ref().is_none_or(Reply::is_interrupted)
     };
     loop {
         for slot in Store::open(&door.client).map(|it| it.recent()).unwrap_or_default() {
             if let (Ok(Some(lock)), Ok(Some(record))) = (slot.try_lock(), slot.read())
-                && is_open(&record)
+                && needs_task(&record)
             {
-                // The next `wait` reports the cause.
+                // If the task cannot start, the agent's next `wait` reports why.
                 let _ = start(&door, &slot, lock, record);
             }
         }
@@ -177,7 +193,10 @@ pub(crate) async fn resume(door: Arc<Door>) {
     }
 }
 
-/// Waits for the end of a landing, and starts its task if it has none. `last` is the request, or the stored record.
+/// Waits for the end of a landing, and starts a task for it if no task runs. Answers `waiting` after `door.wait`.
+///
+/// `last` is the latest record that this call knows. For `land` it begins as a new record with only the request, and
+/// for `wait` as the stored record.
 async fn follow(
     door: &Arc<Door>,
     slot: &Slot,
@@ -192,13 +211,15 @@ async fn follow(
             return Err(refused(Refusal::IdempotencyConflict).hint("This key names another landing. Choose a new key."));
         }
         match (lock, stored) {
+            // No task runs. Return the stored end, or else start a task. With `stored`, the task continues the landing.
+            // With `last`, the task begins it anew.
             (Some(lock), Some(stored)) => {
                 let record = match &stored.end {
                     Some(end) if purpose == Purpose::Wait => return Ok(end.clone()),
                     Some(end) if end.is_interrupted() => stored,
                     Some(end) => match (intent_state(door, &stored).await?.as_str(), end.state) {
                         ("claimed" | "done", State::Done) => return Ok(end.clone()),
-                        // Only the push has failed, and the decision still counts.
+                        // Only the push has failed, and the decision is still valid.
                         ("committed", State::Refused) => stored,
                         _ if purpose == Purpose::LandWithKey => return Ok(end.clone()),
                         _ => last.clone(),
@@ -208,10 +229,12 @@ async fn follow(
                 start(door, slot, lock, record)?;
                 purpose = Purpose::Wait;
             }
+            // The landing is new.
             (Some(lock), None) => {
                 start(door, slot, lock, last.clone())?;
                 purpose = Purpose::Wait;
             }
+            // A task is working on the landing.
             (None, Some(stored)) if stored.end.is_none() => {
                 last = stored;
                 purpose = Purpose::Wait;
@@ -226,7 +249,8 @@ async fn follow(
     }
 }
 
-/// What has become of the landing's intent, in one word. Empty if it has none that counts.
+/// Asks the nodes for the state of the landing's intent, such as `committed` or `done`. Returns an empty string if the
+/// landing has no intent, or has withdrawn it.
 async fn intent_state(door: &Door, record: &Record) -> Result<String, Failure> {
     match (&record.landing.intent, &record.event_id) {
         (Some(intent), Some(_)) => Ok(door.client.intent(parse("intent", intent)?).await?.state),
@@ -247,11 +271,12 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     let update_record = Arc::new(move |change: &dyn Fn(&mut Record)| {
         let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut record);
-        // If the end is lost, the next call starts a task, and reports why it cannot write.
+        // A failed write is ignored. If the end is not stored, the agent's next call tries to start a new task, and
+        // then reports why the record cannot be written.
         let _ = slot.write(&*record);
     });
-    let note = Arc::clone(&update_record);
-    let client = door.client.with_reporter(Reporter::new(move |progress| note(&|it| it.note(&progress))));
+    let update = Arc::clone(&update_record);
+    let client = door.client.with_reporter(Reporter::new(move |progress| update(&|record| record.note(&progress))));
     let door = Arc::clone(door);
     world::spawn(async move {
         let landed = async {
@@ -279,7 +304,8 @@ impl Record {
         let asked = &self.request;
         let landing = &self.landing;
         let reference = landing.reference.as_ref().or(asked.reference.as_ref().map(|it| &it.0));
-        // The forge may have merged a pull request whose intent is frozen. Only its commit counts then.
+        // Once the intent is frozen or the request is queued, the forge may already have merged the pull request.
+        // From then on, the landing names only the commit, and not the pull request.
         let is_frozen = self.event_id.is_some() && (landing.intent.is_some() || landing.request.is_some());
         let pull_request = asked.pull_request.filter(|_| !is_frozen).map(u64::from);
         Ok(land::Land {
@@ -295,6 +321,7 @@ impl Record {
         })
     }
 
+    /// Updates the record with one progress report from the client library.
     fn note(&mut self, progress: &Progress) {
         match progress {
             Progress::EventId(id) => {
@@ -322,7 +349,7 @@ impl Record {
             _ => {}
         }
         let line = match progress {
-            // The position in the journal would read as a percentage.
+            // Leave out the step's position in the journal, because an agent would mistake it for a percentage.
             Progress::Step(_, step) => step.to_string(),
             other => other.to_string(),
         };
@@ -374,20 +401,22 @@ impl Record {
         Reply::new(State::Done, landing, next)
     }
 
+    /// Returns the reply for a failed landing, with advice that fits the cause.
     fn failed(&self, failure: &Failure) -> Reply<Landing> {
         let asked = &self.request;
         let check_failed = failure.cause == Some(FailureCause::CheckFailed);
         let progress = if check_failed { "a check has failed".to_owned() } else { self.landing.progress.clone() };
         let landing = Landing { progress, check_failed, ..self.landing.clone() };
         let mut reply = Reply::from(failure.clone());
-        // The agent may have made other commits since.
-        let same = Land {
+        // A suggested retry names the exact commit and branch, because the agent may have made other commits since.
+        let same_landing = Land {
             commit: asked.pull_request.is_none().then(|| GitName(landing.commit.clone())),
             reference: landing.reference.clone().map(GitName),
             ..asked.clone()
         };
         let again = |text, request: Land| Next::call(text, "land", json!(request));
         let next = match failure.cause {
+            // The task has withdrawn the intent while it waited for persons, which has cleared the event id.
             _ if reply.is_interrupted() && self.waits_for_persons && self.event_id.is_none() => {
                 reply.state = State::Refused;
                 reply.code = Some(Refusal::Expired.code().to_owned());
@@ -408,10 +437,10 @@ impl Record {
             }
             Some(FailureCause::CheckFailed) => again(
                 "A check has failed. First repair the code and commit, and only then call `land`. `check_log` has more of the log.",
-                Land { commit: self.name.clone(), ..same },
+                Land { commit: self.name.clone(), ..same_landing },
             ),
             Some(FailureCause::BranchMoved) if asked.pull_request.is_none() => {
-                again("The branch has moved on. Land with a rebase.", Land { rebase: true, ..same })
+                again("The branch has moved on. Land with a rebase.", Land { rebase: true, ..same_landing })
             }
             Some(FailureCause::Declined) if landing.request.is_some() => {
                 Next::say("A person has sent the change back. untrusted_text has the reasons and comments.")
@@ -421,7 +450,7 @@ impl Record {
             ),
             Some(FailureCause::NoGrant) if !asked.ask => again(
                 "You have no permission to land this alone. Ask persons to decide it.",
-                Land { ask: true, ..same },
+                Land { ask: true, ..same_landing },
             ),
             _ => reply.next.clone(),
         };

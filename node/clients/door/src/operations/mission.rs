@@ -1,4 +1,7 @@
-//! The operations of a mission's agent.
+//! The tools with which an agent works on a mission.
+//!
+//! `mission_new` proposes a mission, and `mission_update` reports on it. `mission_next` and `wait` return the
+//! mission's *position*: what the mission waits for, and who must act. Each reply also suggests the agent's next call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +19,7 @@ use crate::context::Door;
 use crate::reply::{Next, Reply, State};
 use crate::words::{GitName, Key, Mission, Number, parse, usage};
 
-/// Pause between two questions about a mission.
+/// Pause between two queries of a mission's position, during `wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How many lines of each live log an answer has.
 const LOG_LINES_MAX: usize = 30;
@@ -66,12 +69,13 @@ struct Run {
     log: Vec<String>,
 }
 
+/// Returns the run together with the last lines of its live logs.
 async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
     let run = run?;
     let logs = client.run_logs(LOG_LINES_MAX).await;
-    let own = logs.iter().filter(|it| it.execution_id == run.execution_id);
+    let logs_of_run = logs.iter().filter(|it| it.execution_id == run.execution_id);
     Some(Run {
-        log: own.flat_map(|log| log.steps.iter().map(|it| format!("{}: {it}", log.by))).collect(),
+        log: logs_of_run.flat_map(|log| log.steps.iter().map(|it| format!("{}: {it}", log.by))).collect(),
         phase: run.phase,
         attempt: run.attempt.to_string(),
         worker: run.worker,
@@ -86,12 +90,13 @@ pub(crate) struct WhichMission {
     mission: Option<Mission>,
 }
 
-/// The caller's mission that has the slot, or else its first one.
+/// Returns the caller's live mission, or `None` if there is none. Among several missions, prefers the one that holds
+/// the slot (the right to work), and otherwise takes the first.
 pub(crate) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
     let client = client.for_call().await?;
     let (caller, _) = client.signer().await?;
-    let own = client.missions_of(&caller.subject.subject_id).await?;
-    Ok(own.first().map(|it| Mission(it.id().to_string())))
+    let missions = client.missions_of(&caller.subject.subject_id).await?;
+    Ok(missions.first().map(|it| Mission(it.id().to_string())))
 }
 
 pub(crate) async fn next(door: Arc<Door>, which: WhichMission) -> Result<Reply<Position>, Failure> {
@@ -121,6 +126,7 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
     let step = match client.next_step(Some(name.number())).await {
         Ok(step) => step,
         Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
+        // A mission that has ended has no next step. Report its outcome instead of the failure.
         Err(failure) => {
             let report = client.mission(name.number()).await?;
             if report.ended_at.is_none() {
@@ -158,24 +164,29 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
     Ok(Reply::new(state, position, next))
 }
 
-/// The call that does the same as the command of `redlatch mission next`.
+/// Returns the state and the advice for a mission's next step.
+///
+/// `step.command` is the command line that `redlatch mission next` suggests, such as `redlatch mission watch m7`. This
+/// function translates that command line into the call of a tool that does the same.
 fn advice(step: &NextStep) -> (State, Next) {
     let words: Vec<&str> = step.command.iter().flat_map(|it| it.split(' ')).collect();
+    let subcommand = words.get(2);
+    // Returns the word that follows the option `name`.
     let option = |name: &str| words.iter().skip_while(|it| **it != name).nth(1).copied();
     let number = |text: Option<&str>| text.and_then(|it| it.parse::<u32>().ok());
     let mission = &step.mission;
-    let update = |text, action: &str, mut more: Value| {
-        more["mission"] = json!(mission);
-        more["action"] = json!(action);
-        Next::call(text, "mission_update", more)
+    let update = |text, action: &str, mut arguments: Value| {
+        arguments["mission"] = json!(mission);
+        arguments["action"] = json!(action);
+        Next::call(text, "mission_update", arguments)
     };
     let wait = |text| (State::Waiting, Next::call(text, "wait", json!({ "mission": mission })));
     let next = match step.next.as_str() {
         _ if matches!(step.stopped_by.as_deref(), Some("red_latched" | "frozen")) => {
             return (State::Stopped, Next::stopped());
         }
-        _ if words.get(2) == Some(&"watch") => return wait("The mission runs by itself. Wait."),
-        _ if words.get(2) == Some(&"give-up") => {
+        _ if subcommand == Some(&"watch") => return wait("The mission runs by itself. Wait."),
+        _ if subcommand == Some(&"give-up") => {
             update("Only a new mission can repair this step. Give up, and say why in `note`.", "give_up", json!({}))
         }
         "ready" => {
@@ -236,6 +247,8 @@ pub(crate) struct Propose {
     key: Option<Key>,
 }
 
+/// The operation `mission_new`. The client library reads a brief only from a file, so the brief is written to a
+/// temporary file. In the text of a failure, the argument's name replaces that file's path.
 pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<Changed>, Failure> {
     let folder = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
     let file = folder.path().join("brief");
@@ -308,6 +321,7 @@ pub(crate) struct Update {
 }
 
 impl Update {
+    /// Converts the arguments to the client library's `Act`. Fails if an argument that the action needs is missing.
     fn act(self) -> Result<Act, Failure> {
         let missing = |name| usage(format!("this action needs `{name}`"));
         let branch = self.branch.map(|it| it.value()).ok_or_else(|| missing("branch"));

@@ -1,7 +1,8 @@
-//! The files in which landings outlive their server. They are in the clone's git folder.
+//! Stores the state of each landing in a file, so that the landing outlives the MCP or REST server that began it.
 //!
-//! A server holds a landing's lock while it works on it. So several servers can share a clone, and a record without an
-//! end and without a lock belongs to a server that has died.
+//! `landing.rs` defines the content of the file, which is called a *record*. Records are in the clone's git folder.
+//! A server holds a record's lock while it works on that landing, so several servers can share a clone. If a record has
+//! no final reply and is not locked, then its server has died.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -18,13 +19,13 @@ use serde::de::DeserializeOwned;
 
 use crate::words::Key;
 
-/// How long an unchanged record is kept. No intent of a landing lives as long.
+/// How long an unchanged record is kept. A landing's intent expires much sooner.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The folder for the landings of one agent.
 pub(super) struct Store(PathBuf);
 
-/// The place of one landing.
+/// The path of one landing's record. The lock file is beside it.
 #[derive(Clone)]
 pub(super) struct Slot(PathBuf);
 
@@ -58,7 +59,7 @@ impl Store {
 }
 
 impl Slot {
-    /// `None` while another task or process has the lock.
+    /// Locks the record until the returned file is dropped. Returns `None` if another task or process has the lock.
     pub(super) fn try_lock(&self) -> Result<Option<File>, Failure> {
         let path = self.0.with_extension("lock");
         let folder = path.parent().unwrap_or(&path);

@@ -1,4 +1,7 @@
-//! Decides from its headers whether a request is answered: own host, no browser, the token, and the rate.
+//! Checks the headers of each request to the REST server, before the request is routed.
+//!
+//! A request must be addressed to one of this server's names, must not come from a web page, and must have the access
+//! token. It must also stay within the rate limit.
 
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
@@ -9,20 +12,20 @@ use http::{HeaderMap, StatusCode, header};
 use redlatch_base::world::Monotonic;
 use redlatch_types::Digest;
 
-/// The requests of this much time may come at once.
+/// The size of a burst: callers may send at once as many requests as the rate allows in this time.
 const BURST: Duration = Duration::from_secs(2);
 
-/// Why a request is refused before its operation runs: the status, and what to do.
+/// Why a request is refused before its operation runs: the HTTP status, and advice for the caller.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Problem(pub(super) StatusCode, pub(super) String);
 
 pub(super) struct Guard {
-    /// Digests are compared, so the time of a comparison says nothing about the token.
+    /// The digest of the access token. Comparing digests takes a time that reveals nothing about the token.
     token: Digest,
     hosts: Vec<String>,
-    /// The time that one request uses up.
+    /// For the rate limit, each request reserves this much time: one second divided by the rate.
     cost: Duration,
-    /// Until when earlier requests have used up the time.
+    /// The end of the time that earlier requests have reserved. It may be at most `BURST` in the future.
     used_until: Mutex<Option<Monotonic>>,
 }
 
@@ -40,7 +43,7 @@ impl Guard {
     pub(super) fn check(&self, headers: &HeaderMap, now: Monotonic) -> Result<(), Problem> {
         let refuse = |status, detail: &str| Err(Problem(status, detail.to_owned()));
         let host = only(headers, "host").and_then(|it| it.parse::<Authority>().ok());
-        if !host.is_some_and(|it| self.hosts.iter().any(|own| own.eq_ignore_ascii_case(it.host()))) {
+        if !host.is_some_and(|it| self.hosts.iter().any(|name| name.eq_ignore_ascii_case(it.host()))) {
             return refuse(
                 StatusCode::FORBIDDEN,
                 "Host is not a name of this server. Its operator adds names with --host.",
@@ -57,7 +60,7 @@ impl Guard {
         if token.is_none_or(|(_, it)| Digest::of(it.as_bytes()) != self.token) {
             return refuse(StatusCode::UNAUTHORIZED, "Send the server's token as Authorization: Bearer TOKEN.");
         }
-        // Only callers with the token count, so others cannot use up the rate.
+        // The rate is checked last, so that callers without the token cannot use it up.
         let mut used_until = self.used_until.lock().unwrap_or_else(PoisonError::into_inner);
         let next = used_until.map_or(now, |it| it.max(now)).plus(self.cost);
         if next.since(now) > BURST {
@@ -68,7 +71,7 @@ impl Guard {
     }
 }
 
-/// The value of a header that a request has exactly once.
+/// Returns the value of a header. Returns `None` if the header is missing, repeated or not text.
 pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     match Vec::from_iter(headers.get_all(name))[..] {
         [value] => value.to_str().ok(),

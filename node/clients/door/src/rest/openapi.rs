@@ -1,4 +1,6 @@
-//! The OpenAPI description of the catalog.
+//! Generates the OpenAPI description of the REST server from the catalog, which lists the agent's tools.
+//!
+//! `redlatch serve --openapi` prints the description, and `GET /v1/openapi.json` returns it.
 
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
@@ -7,6 +9,7 @@ use super::routes::KEY_HEADER;
 use crate::catalog::{CATALOG, Operation};
 use crate::words::{Key, Number};
 
+/// The error statuses that the description lists for every route, each with its meaning.
 const PROBLEMS: [(&str, &str); 10] = [
     ("400", "The body is not one JSON object, or repeats a member."),
     ("401", "The token is missing or wrong."),

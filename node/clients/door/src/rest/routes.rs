@@ -1,4 +1,7 @@
-//! Answers one request: an operation of the catalog, the journal's events, or the description.
+//! Answers one HTTP request to `redlatch serve`, and logs the request if it is refused.
+//!
+//! `POST /v1/NAME` calls the tool (the *operation*) with that name. `GET /v1/events` streams the journal's events, and
+//! `GET /v1/openapi.json` returns the OpenAPI description.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -36,8 +39,10 @@ pub(super) struct Routes {
     door: Arc<Door>,
     guard: Guard,
     streams: Arc<Semaphore>,
-    /// Statuses 401 and 403 have their own limit. Otherwise an agent's mistakes could hide a caller without the token.
+    /// Logs responses with status 401 or 403. Each log limits its number of lines. With one shared log, an agent's many
+    /// mistakes could use up that limit, and so hide a caller without the token.
     denials: RefusalLog,
+    /// Logs responses with any other 4xx status.
     refusals: RefusalLog,
 }
 
@@ -57,7 +62,7 @@ impl Routes {
     }
 
     pub(super) async fn answer(&self, request: Request<Body>, peer: IpAddr) -> Response<Body> {
-        let asked = method_and_path(&request);
+        let request_line = method_and_path(&request);
         let checked = self.guard.check(request.headers(), Monotonic::now());
         let response = match checked {
             Ok(()) => {
@@ -72,7 +77,7 @@ impl Routes {
             };
             let is_denial = matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
             let log = if is_denial { &self.denials } else { &self.refusals };
-            log.record(&asked, Some(peer), &cause);
+            log.record(&request_line, Some(peer), &cause);
         }
         response
     }
@@ -107,6 +112,7 @@ impl Routes {
         let (head, body) = request.into_parts();
         let mut arguments = arguments(body).await?;
         if operation.effect.has_key() && head.headers.contains_key(KEY_HEADER) {
+            // The header supplies the argument `key`. If the body has a key too, both must be the same.
             let key = json!(only(&head.headers, KEY_HEADER).unwrap_or_default());
             if arguments.insert("key".to_owned(), key.clone()).is_some_and(|it| !it.is_null() && it != key) {
                 return Err(Problem(StatusCode::CONFLICT, format!("{KEY_HEADER} and `key` differ. Send one of them.")));
@@ -117,18 +123,20 @@ impl Routes {
         Ok(of_reply(&reply))
     }
 
-    /// Reads the journal only as fast as the caller reads the stream.
+    /// Streams the journal's events as server-sent events. Reads the journal only as fast as the caller reads the
+    /// stream.
     async fn events(&self, cursor: Option<u64>) -> Result<Response<Body>, Problem> {
-        let place = Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
+        let permit = Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             Problem(StatusCode::TOO_MANY_REQUESTS, format!("{STREAMS_MAX} streams are open. Close one."))
         })?;
-        let leaves = match self.door.client.leaves(cursor, true).await {
+        let waits_for_new_leaves = true;
+        let leaves = match self.door.client.leaves(cursor, waits_for_new_leaves).await {
             Ok(leaves) => leaves,
             Err(failure) => return Ok(of_reply(&failure.into())),
         };
-        let events = stream::unfold((leaves, place), |(mut leaves, place)| async move {
+        let events = stream::unfold((leaves, permit), |(mut leaves, permit)| async move {
             let leaf = leaves.next().await.ok()??;
-            Some((format!("id: {}\ndata: {}\n\n", leaf.position, to_json(&leaf)), (leaves, place)))
+            Some((format!("id: {}\ndata: {}\n\n", leaf.position, to_json(&leaf)), (leaves, permit)))
         });
         let comments = stream::unfold((), |()| async {
             world::sleep(KEEP_ALIVE).await;
@@ -152,7 +160,7 @@ fn cursor(request: &Request<Body>) -> Result<Option<u64>, Problem> {
     Ok(last.transpose()?.map(|it| it + 1).or(cursor))
 }
 
-/// An empty body has no arguments.
+/// Reads the body as a JSON object of arguments. An empty body means no arguments.
 async fn arguments(body: Body) -> Result<Arguments, Problem> {
     let too_large = || Problem(StatusCode::PAYLOAD_TOO_LARGE, format!("A body has at most {BODY_BYTES_MAX} bytes."));
     if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
@@ -168,6 +176,7 @@ async fn arguments(body: Body) -> Result<Arguments, Problem> {
     }
 }
 
+/// Converts a tool's reply to an HTTP response. A reply has a `code` only if the call has failed.
 fn of_reply(reply: &Reply<Value>) -> Response<Body> {
     let status = match (&reply.code, reply.state) {
         (None, State::Waiting) => StatusCode::ACCEPTED,
@@ -188,12 +197,12 @@ fn with_cause(mut response: Response<Body>, cause: Option<String>) -> Response<B
     response
 }
 
-/// Problem details (RFC 9457), with the members of `more`.
-fn problem(status: StatusCode, detail: &str, mut more: Value) -> Response<Body> {
-    more["title"] = json!(status.canonical_reason());
-    more["status"] = json!(status.as_u16());
-    more["detail"] = json!(detail);
-    let mut response = response(status, "application/problem+json", more.to_string());
+/// Returns an error response with problem details (RFC 9457). The details are added to the JSON object `body`.
+fn problem(status: StatusCode, detail: &str, mut body: Value) -> Response<Body> {
+    body["title"] = json!(status.canonical_reason());
+    body["status"] = json!(status.as_u16());
+    body["detail"] = json!(detail);
+    let mut response = response(status, "application/problem+json", body.to_string());
     let header = match status {
         StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
         StatusCode::TOO_MANY_REQUESTS => Some((RETRY_AFTER, HeaderValue::from(1))),

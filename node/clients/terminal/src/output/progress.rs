@@ -1,4 +1,8 @@
-//! Decides which progress a person sees. `land` has a summary of its own, and shares only the handling of signals.
+//! Decides which of the client library's progress reports a person sees.
+//!
+//! In a terminal, a command shows *short progress*: a few lines, without journal positions and whole ids. The other
+//! lines are *deferred*: they are stored, and printed only if the command fails or a signal interrupts it.
+//! `redlatch land` prints a summary of its own, and leaves the handling of signals to this module.
 //!
 //! ```text
 //!   progress ─┬─ --verbose, or no terminal ─▶ every line
@@ -34,19 +38,19 @@ static HANDLES_SIGNALS: LazyLock<bool> = LazyLock::new(|| handle_signals().is_ok
 /// The progress that a terminal has not shown.
 #[derive(Default)]
 struct Deferred {
-    /// Whether the command has the option `--event-id`. Other commands have no use for an event id, and some of them
-    /// handle signals themselves.
+    /// Whether the command has the option `--event-id`. Only then does deferring a line install the signal handler.
+    /// Other commands have no use for an event id, and some of them handle signals themselves.
     accepts_event_id: bool,
     /// The id of the latest request.
     event_id: Option<EventId>,
     /// The steps and votes of the latest intent.
     steps: Vec<Progress>,
-    /// What a signal prints, for a command that defers no steps.
+    /// The text to print after a signal, in place of "interrupted". A command that defers no steps sets it.
     instruction: Option<&'static str>,
 }
 
 impl Deferred {
-    /// Stores the details of a step. Returns the short line for it, if it has one.
+    /// Stores the details of a progress report for later. Returns the short line to print now, if there is one.
     fn shorten(&mut self, progress: &Progress) -> Option<String> {
         let line = short_line(progress);
         match progress {
@@ -63,18 +67,18 @@ impl Deferred {
         line
     }
 
-    /// The lines that go before a failure with this exit code.
+    /// Takes the deferred lines that must be printed before a failure with this exit code.
     fn take_for(&mut self, code: ExitCode) -> Vec<String> {
         // After an outage, a retry is safe only with the event id.
         if matches!(code, ExitCode::Unavailable | ExitCode::Indeterminate) {
             return self.take_all();
         }
-        // The text of a refusal lacks the findings of the verifiers.
+        // Otherwise print only the votes, because the text of a refusal lacks the findings of the verifiers.
         let votes = self.steps.drain(..).filter(|it| matches!(it, Progress::Ballot(_)));
         votes.map(|it| it.to_string().trim_start().to_owned()).collect()
     }
 
-    /// The lines for a command that the user may have to continue.
+    /// Takes all deferred steps, and adds a line that tells the user how to continue the command.
     fn take_all(&mut self) -> Vec<String> {
         let repeat = self.event_id.take().map(|id| format!("to continue, run the command again with --event-id {id}"));
         self.steps.drain(..).map(|it| it.to_string()).chain(repeat).collect()
@@ -86,7 +90,8 @@ pub fn short_id(id: &impl ToString) -> String {
     id.to_string().chars().take(ID_DIGITS).collect()
 }
 
-/// The line for a step without positions and whole ids. `None` for a step that only `--verbose` shows.
+/// Returns the short line for a step, which has no journal position and no whole id. Returns `None` for a step that
+/// only `--verbose` shows.
 pub fn short_line(progress: &Progress) -> Option<String> {
     Some(match progress {
         Progress::Landing(commit, branch) => {
@@ -100,7 +105,8 @@ pub fn short_line(progress: &Progress) -> Option<String> {
         Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short_id(intent)),
         Progress::Queued(id) => format!("queued as request {}", short_id(id)),
         Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
-        // A node's note warns of a fault, or says how many persons must approve and with which command.
+        // Of a ballot's lines, show only a node's notes. Such a note warns of a fault, or says how many persons must
+        // approve and with which command.
         Progress::Ballot(line) => line.strip_prefix("note ")?.trim_start().to_owned(),
         Progress::EventId(_) | Progress::CandidatePushed(_) | Progress::Step(..) | Progress::Pushed => return None,
         other => other.to_string(),
@@ -136,7 +142,7 @@ pub fn finish(failure: Option<&Failure>) {
     let Some(mut deferred) = deferred() else {
         return;
     };
-    // Ctrl-C also kills git, so the command can fail before the signal's thread runs.
+    // Check for a signal here too. Ctrl-C also kills git, so the command can fail before the signal's thread runs.
     if let Ok(signal @ 1..) = i32::try_from(SIGNAL.load(Ordering::SeqCst)) {
         interrupt(&mut deferred, signal);
     }
@@ -156,7 +162,8 @@ pub(super) fn line(progress: &Progress) -> Option<String> {
     };
     let short = deferred.shorten(progress);
     let is_deferred = matches!(progress, Progress::EventId(_) | Progress::Step(..));
-    // Without a handler, a signal would lose the deferred lines.
+    // Reading `HANDLES_SIGNALS` installs the handler. If that fails, print the whole line now, because a signal would
+    // end the process before the deferred lines are printed.
     if is_deferred && deferred.accepts_event_id && !*HANDLES_SIGNALS {
         return Some(progress.to_string());
     }
@@ -168,10 +175,11 @@ fn deferred() -> Option<MutexGuard<'static, Deferred>> {
 }
 
 fn handle_signals() -> io::Result<()> {
-    // A script starts its background commands with SIGINT ignored, so that they survive Ctrl-C.
+    // An ignored signal stays ignored. A script starts its background commands with SIGINT ignored, so that they
+    // survive Ctrl-C.
     let handled = Vec::from_iter([SIGINT, SIGTERM].into_iter().filter(|it| !platform::ignores_signal(*it)));
     let mut signals = Signals::new(&handled)?;
-    // Use a separate thread, because the command may be blocked in git or in a question.
+    // Use a separate thread, because the command may be blocked while it waits for git or for the user.
     thread::spawn(move || {
         if let (Some(signal), Some(mut deferred)) = (signals.forever().next(), deferred()) {
             interrupt(&mut deferred, signal);
@@ -183,7 +191,8 @@ fn handle_signals() -> io::Result<()> {
     Ok(())
 }
 
-/// Prints all deferred lines. Then the signal ends the process, so that a shell also ends its script.
+/// Prints all deferred lines. Then lets the signal kill the process, because a shell ends its script only if the
+/// command has died of the signal.
 fn interrupt(deferred: &mut Deferred, signal: i32) {
     waiting::hide();
     note(&format!("\n{}", deferred.instruction.unwrap_or("interrupted")));

@@ -1,4 +1,6 @@
-//! One line in a terminal that says what a command waits for. It is redrawn with the elapsed time, and leaves no trace.
+//! Shows one status line in a terminal, which says what a command waits for and how long it has waited.
+//!
+//! A thread redraws the line twice a second. The line is erased before each note, and at the end of the command.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
@@ -17,7 +19,8 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 const DEFAULT_COLUMNS: u16 = 80;
 
 static LINE: Mutex<Line> = Mutex::new(Line { text: String::new(), is_drawn: false });
-/// When the line was first drawn. The first read starts a thread that redraws it, because the command may be blocked in git.
+/// When the line was first drawn. The first read of this value starts the thread that redraws the line. A separate
+/// thread is needed, because the command may be blocked while it waits for git.
 static STARTED: LazyLock<Monotonic> = LazyLock::new(|| {
     thread::spawn(|| {
         loop {
@@ -37,7 +40,7 @@ pub(super) struct Line {
 
 impl Line {
     fn draw(&mut self) {
-        // A job in the background would draw over the shell's prompt.
+        // Draw nothing while the process is a background job, because it would draw over the shell's prompt.
         if self.text.is_empty() || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp()) {
             return;
         }
@@ -62,7 +65,7 @@ pub fn hide() {
     erase().text.clear();
 }
 
-/// Erases the line. It is not redrawn while the caller holds the result.
+/// Erases the line. The line is not redrawn while the caller holds the returned guard.
 pub(super) fn erase() -> MutexGuard<'static, Line> {
     let mut line = lock();
     if std::mem::take(&mut line.is_drawn) {
@@ -75,7 +78,8 @@ fn lock() -> MutexGuard<'static, Line> {
     LINE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The text and the time in fewer than `columns` columns. It has only printable ASCII, whose width is certain.
+/// Returns the text and the elapsed time, cut to fewer than `columns` columns. Replaces all but printable ASCII with
+/// `?`, because the width of other characters is uncertain.
 fn fit(text: &str, elapsed: Duration, columns: usize) -> String {
     let time = match elapsed.as_secs() {
         seconds @ ..60 => format!(" ({seconds} s)"),

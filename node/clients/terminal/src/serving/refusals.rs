@@ -1,4 +1,7 @@
-//! Logs refused requests on standard error. It counts them, so that a caller cannot fill the log.
+//! Logs the requests that an HTTP server has refused, on standard error.
+//!
+//! A caller must not be able to fill the log. So the refusals of each address are counted in *windows* of one minute,
+//! and only the first few in each window are logged.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,7 +18,7 @@ use crate::output::{note, time};
 pub const WINDOW: Duration = Duration::from_secs(60);
 /// How many refusals of one address are logged and explained in a window.
 pub const REFUSALS_MAX: u32 = 20;
-/// How many addresses are told apart. All further ones count as one.
+/// How many addresses get a count of their own in a window. All further addresses share one count.
 const ADDRESSES_MAX: usize = 64;
 /// How many characters of a refused request are logged.
 const LOGGED_CHARS_MAX: usize = 100;
@@ -25,13 +28,14 @@ const LOGGED_CHARS_MAX: usize = 100;
 pub struct RefusalLog(Mutex<Refusals>);
 
 impl RefusalLog {
-    /// Logs a refusal, unless its address has had too many. Returns its number among those of this address.
-    pub fn record(&self, asked: &str, peer: Option<IpAddr>, cause: &str) -> u32 {
+    /// Logs a refusal, unless its address has had too many. Returns how many refusals this address has had in the
+    /// current window, including this one. A `peer` of `None` means this computer.
+    pub fn record(&self, request: &str, peer: Option<IpAddr>, cause: &str) -> u32 {
         let count = self.0.lock().unwrap_or_else(PoisonError::into_inner).count(peer, Monotonic::now());
         if count <= REFUSALS_MAX {
             let peer = peer.map_or("this computer".to_owned(), |it| it.to_string());
             let last = if count == REFUSALS_MAX { "; its further refusals in this minute are not logged" } else { "" };
-            note(&format!("{} refused {asked} from {peer}: {cause}{last}", time(world::now_unix_ms())));
+            note(&format!("{} refused {request} from {peer}: {cause}{last}", time(world::now_unix_ms())));
         }
         count
     }
@@ -56,7 +60,7 @@ struct Refusals {
 }
 
 impl Refusals {
-    /// Counts a refusal. Returns its number among those of this address.
+    /// Counts a refusal. Returns the new count of this address.
     fn count(&mut self, peer: Option<IpAddr>, now: Monotonic) -> u32 {
         if self.begun.is_none_or(|it| now.since(it) >= WINDOW) {
             self.begun = Some(now);
@@ -73,6 +77,7 @@ impl Refusals {
         self.counts.get(&self.key(peer)).copied().filter(|_| is_current).unwrap_or(0)
     }
 
+    /// Returns the key under which `peer` is counted. Once the map is full, all new addresses share the key `None`.
     fn key(&self, peer: Option<IpAddr>) -> Option<IpAddr> {
         peer.filter(|_| self.counts.len() < ADDRESSES_MAX || self.counts.contains_key(&peer))
     }

@@ -1,4 +1,7 @@
-//! The files of release candidates. Each caller has a folder, so no caller can disturb the upload of another.
+//! Stores the files of release candidates (*artifacts*) in the effector's state folder.
+//!
+//! Callers upload and download a file in *pieces* of limited size. Each caller has its own folder, so no caller can
+//! disturb the upload of another.
 //!
 //! ```text
 //!   artifacts/SUBJECT/DIGEST.part ── complete, and has its digest ──▶ artifacts/SUBJECT/DIGEST
@@ -28,7 +31,7 @@ pub(crate) enum NotStored {
     Piece,
     /// The caller's folder is full.
     Limit,
-    /// The whole file has another digest, and is dropped.
+    /// The complete file does not have the announced digest, and was deleted.
     OtherDigest,
     /// An error of the disk, for the log.
     Disk(String),
@@ -43,7 +46,8 @@ impl<E: std::error::Error> From<E> for NotStored {
 pub(crate) struct Artifacts(pub(crate) PathBuf);
 
 impl Artifacts {
-    /// Appends a piece if it is the next one. Returns how many bytes are stored. A complete file is durable.
+    /// Stores one piece of the file that has this `digest` and `size`. Ignores the piece unless `offset` is the end of
+    /// what is stored so far. Returns how many bytes of the file are stored. Once the file is complete, it is durable.
     pub(crate) fn put(
         &self,
         caller: &SubjectId,
@@ -60,13 +64,14 @@ impl Artifacts {
         let lock = File::open(&folder)?;
         lock.lock()?;
         let whole = folder.join(digest.to_string());
-        // A new upload replaces a damaged file.
+        // If the complete file is here and intact, the upload is done. A damaged file is removed, and uploaded again.
         if whole.exists() && keep_if_intact(&whole, digest)? {
             return Ok(whole.metadata()?.len());
         }
         let part = whole.with_extension("part");
         let others = entries(&folder).filter(|it| it.path() != part).filter_map(|it| it.metadata().ok());
-        if others.map(|it| it.len().max(FILE_BYTES_MIN)).fold(size, u64::saturating_add) > CALLER_BYTES_MAX {
+        let needed_bytes = others.map(|it| it.len().max(FILE_BYTES_MIN)).fold(size, u64::saturating_add);
+        if needed_bytes > CALLER_BYTES_MAX {
             return Err(NotStored::Limit);
         }
         let mut target = File::options().append(true).create(true).open(&part)?;
@@ -85,14 +90,15 @@ impl Artifacts {
         Ok(stored)
     }
 
-    /// The copy of a file that was hashed last.
+    /// Finds the file with this digest in any caller's folder. Among several copies, returns the one whose digest was
+    /// checked most recently: each check sets the modification time.
     fn find(&self, digest: Digest) -> Option<PathBuf> {
         let copies = entries(&self.0).map(|it| it.path().join(digest.to_string()));
         let dated = copies.filter_map(|it| Some((it.metadata().ok()?.modified().ok()?, it)));
         dated.max().map(|(_, it)| it)
     }
 
-    /// A piece of a file. `None` without that file.
+    /// Reads the piece of a file that begins at `offset`. Returns `None` if no file has this digest.
     pub(crate) fn get(&self, digest: Digest, offset: u64) -> Option<io::Result<Vec<u8>>> {
         self.find(digest).map(|path| {
             let mut source = File::open(path)?;
@@ -103,7 +109,8 @@ impl Artifacts {
         })
     }
 
-    /// Copies a file into a program's folder. Returns whether that copy is what the manifest names.
+    /// Copies a file that a release's manifest has `listed` into a program's folder. Returns `false` if the file is
+    /// missing, or if the copy does not have the listed size and digest.
     pub(crate) fn copy(&self, listed: &CallInputV1, folder: &Path) -> Result<bool, FileError> {
         let Some(source) = self.find(listed.digest) else {
             return Ok(false);
@@ -114,7 +121,7 @@ impl Artifacts {
         Ok(bytes == listed.bytes && file::digest_file(&copy)? == listed.digest)
     }
 
-    /// Removes the old files, except those with these digests. The next call tries again what fails.
+    /// Removes the old files, except the `needed` ones. Ignores errors, because the next cleanup tries again.
     pub(crate) fn remove_old(&self, needed: &[Digest]) {
         for entry in entries(&self.0).flat_map(|it| entries(&it.path())).filter(is_old) {
             let digest = entry.file_name().to_str().and_then(|it| it.parse().ok());
@@ -125,7 +132,7 @@ impl Artifacts {
     }
 }
 
-/// Renews the age of a file that has this digest, and removes any other.
+/// Returns whether the file has this digest. If it does, sets its modification time to now. If not, removes the file.
 fn keep_if_intact(path: &Path, digest: Digest) -> Result<bool, NotStored> {
     let is_intact = file::digest_file(path)? == digest;
     if is_intact {

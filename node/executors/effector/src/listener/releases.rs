@@ -1,4 +1,7 @@
-//! Takes the files of release candidates, and serves them.
+//! The effector's gRPC service for the files of release candidates.
+//!
+//! Subjects of the realm may upload and download these files. Two kinds of guests have limited access too. A runner
+//! that must build a release (a *builder*) may upload. A candidate's runners and reviewers may download its files.
 
 use std::sync::PoisonError;
 
@@ -18,20 +21,20 @@ fn digest(bytes: &[u8]) -> Result<Digest, Status> {
     bytes.try_into().map(Digest).map_err(|_| invalid("`digest` must have 32 bytes"))
 }
 
-/// The reason names files of this host, so only the log gets it.
+/// Logs a disk error, and returns a general error for the caller. The real reason names files of this host.
 fn disk_fault(reason: impl std::fmt::Display) -> Status {
     note(&format!("redlatch: the files of releases: {reason}"));
     NoAnswer::Unavailable.status("it cannot read or write its files")
 }
 
 impl Listener {
-    /// Takes the latest candidate of each release.
+    /// Replaces the known candidates. `manifests` has the latest candidate of each release.
     pub(crate) fn learn_candidates(&self, mut manifests: Vec<ManifestV1>) {
         manifests.retain(|it| it.terms.realm == self.realm);
         *self.candidates.write().unwrap_or_else(PoisonError::into_inner) = manifests;
     }
 
-    /// Takes the terms of each open build.
+    /// Replaces the known builders with the runners of the `open` builds in this realm.
     pub(crate) fn learn_builders(&self, open: impl Iterator<Item = ReleaseTermsV1>) {
         let runners = open.filter(|it| it.realm == self.realm).flat_map(|it| it.runners);
         *self.builders.write().unwrap_or_else(PoisonError::into_inner) = runners.collect();
@@ -55,9 +58,9 @@ impl Artifacts for Listener {
     async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
         let caller = self.caller_or(&request, |it| self.is_builder(it))?.subject_id;
         let store = self.host.folder.artifacts();
-        let it = request.into_inner();
-        let file = (digest(&it.digest)?, it.size);
-        match world::blocking(move || store.put(&caller, file, it.offset, &it.piece)).await {
+        let upload = request.into_inner();
+        let file = (digest(&upload.digest)?, upload.size);
+        match world::blocking(move || store.put(&caller, file, upload.offset, &upload.piece)).await {
             Ok(stored) => Ok(Response::new(v1::PutArtifactResponse { stored })),
             Err(NotStored::Piece) => Err(invalid("a piece has at most 1 MiB, and must end within its file")),
             Err(NotStored::Limit) => {
@@ -81,6 +84,7 @@ impl Artifacts for Listener {
         Ok(Response::new(v1::GetArtifactResponse { piece: piece.map_err(disk_fault)? }))
     }
 
+    /// Returns the digest of the definition of the action that promotes a release.
     async fn promoter(&self, request: Request<v1::PromoterRequest>) -> Answer<v1::PromoterResponse> {
         self.caller(&request)?;
         let name = Text::lossy(&request.get_ref().release);

@@ -1,7 +1,8 @@
 //! Checks that a committed intent authorizes exactly one ref update: the one that a push asks for.
 //!
 //! An intent is a frozen request for one action. The journal issues a commit marker when the intent
-//! is decided and committed.
+//! is decided and committed. To *bind* is to compare both with the push, field by field. The result
+//! is a `Permit`. An effector binds a call in the same way.
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
@@ -46,7 +47,7 @@ pub struct Permit {
     pub claim: EffectClaimV1,
     /// The record that the gate stores when it accepts the move.
     pub accepted_move: AcceptedMove,
-    /// What the gate must compare with the repository before the move.
+    /// The objects that the intent lists, if the gate must compare them with the repository before the move.
     pub listed: Option<ListedContents>,
 }
 
@@ -55,16 +56,17 @@ pub struct Permit {
 pub struct ListedContents {
     /// The listed objects.
     pub contents: ContentsV1,
-    /// The commit whose history is not listed. If empty, it is the head of the default branch.
+    /// The list leaves out this commit and its ancestors. Empty bytes stand for the head of the default branch.
     pub base: Bytes,
 }
 
 impl ListedContents {
-    /// The list on which the journal has relied when it let a landing pass without persons. `None` if it needed none.
+    /// Returns the list on which the journal has relied when it let a landing pass without persons. Returns `None` if
+    /// persons have decided, if the intent has no list, or if the intent is not a landing.
     pub fn of(intent: &SovereignActionIntentV1) -> Option<ListedContents> {
-        let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
+        let is_without_persons = intent.required_authority_variant != AuthorityVariant::Human;
         Some(ListedContents {
-            contents: intent.contents_optional.as_deref().filter(|_| is_alone)?.clone(),
+            contents: intent.contents_optional.as_deref().filter(|_| is_without_persons)?.clone(),
             base: intent.payload.land()?.base_commit(intent.base_optional.as_ref()).clone(),
         })
     }
@@ -112,8 +114,11 @@ pub fn bind(
     Ok(Permit { wanted: wanted.clone(), intent: asked, claim, accepted_move, listed: ListedContents::of(intent) })
 }
 
-/// The call that an effector runs for an intent. A promotion calls the action with the release's name. Its inputs are the
-/// manifest's files, and the rollback plan is the last one.
+/// Returns the call that an effector runs for an intent, or `None` if the intent is neither a call nor a valid
+/// promotion.
+///
+/// The promotion of a release becomes a call of the action that has the release's name. The inputs of that call are the
+/// manifest's files, and the last input is the file with the rollback plan.
 pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
     let ActionPayload::ReleasePromote(swap) = &intent.payload else {
         return intent.payload.call().cloned();
@@ -140,7 +145,7 @@ pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
 /// Like [`bind`], for a call that this gate executes. The claim gets the key `effect_key`.
 ///
 /// # Errors
-/// [`Refused::IntentMismatch`] if the intent is no such call, or the marker is not its own.
+/// [`Refused::IntentMismatch`] if the intent is not a call for this gate, or if the marker belongs to another intent.
 pub(crate) fn bind_call(
     identity: &GateIdentity,
     asked: IntentDigest,

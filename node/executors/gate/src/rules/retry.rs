@@ -1,7 +1,8 @@
 //! Decides how long a claim waits for a retry of its push.
 //!
-//! An outage can end a push after the gate has claimed the move. The claim then waits, as a
-//! committed effect without a claim does: until its deadline, a stop, or the next autonomy epoch.
+//! An outage can end a push after the gate has claimed the move. The claim then waits for the
+//! push to be repeated. The wait has the same limits as a committed effect that is not claimed yet:
+//! it ends at the effect's deadline, at a stop, or with the next autonomy epoch.
 
 use redlatch_types::records::{EffectState, ScopeState, StatusV1};
 use redlatch_types::{AutonomyEpoch, Refusal};
@@ -17,8 +18,8 @@ pub(crate) struct Validity {
     pub(crate) epoch: AutonomyEpoch,
 }
 
-/// Returns a refusal if one node reports a stop, or if all nodes that answered have ended the
-/// effect. `statuses` are the answers of a majority.
+/// Returns a refusal if one node reports a stop, or if all nodes that answered report that the
+/// effect has ended. `statuses` are the answers of a majority.
 pub(crate) fn stopped(statuses: &[StatusV1]) -> Option<Refused> {
     let stop = statuses.iter().find_map(|it| match it.scope {
         ScopeState::Latched | ScopeState::RedHeld => Some(Refusal::RedLatched),
@@ -30,8 +31,8 @@ pub(crate) fn stopped(statuses: &[StatusV1]) -> Option<Refused> {
     stop.map(Refused::Journal).or(ended.then_some(Refused::NotOutstanding))
 }
 
-/// Returns a refusal if one node reports that the permission has ended. The epoch also shows a stop
-/// that persons have reset since.
+/// Returns a refusal if one node reports that the permission has ended. Each stop raises the
+/// autonomy epoch, so this also detects a stop that persons have already reset.
 pub(crate) fn expired(validity: Validity, statuses: &[StatusV1]) -> Option<Refused> {
     let refusal = |status: &StatusV1| {
         if status.state_time >= validity.deadline {

@@ -25,7 +25,7 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
     }
     match order.plan {
         RollbackPlan::MoveRefBack if head == order.new.0 => RollbackStep::MoveBack,
-        // A forge deletes no protected branch.
+        // A revert cannot undo the creation of a branch, because a forge does not delete a protected branch.
         RollbackPlan::Revert if head == order.new.0 && !order.old.0.is_empty() => RollbackStep::MoveBack,
         // Either the ref has moved on, or the plan leaves it to people.
         RollbackPlan::MoveRefBack | RollbackPlan::Revert | RollbackPlan::FreezeRef => {
@@ -34,8 +34,8 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
     }
 }
 
-/// Explains to people why a rollback has this outcome. An attempt to move the ref that fails has no
-/// outcome: the gate tries again.
+/// Explains to people why a rollback has this outcome. There is no text for a failed attempt to
+/// move the ref: the gate then reports no outcome, and tries again.
 pub fn reason(order: &RollbackOrderV1, outcome: OutcomeKind, head: &[u8]) -> String {
     let landed = hex::encode(&order.new.0);
     match outcome {

@@ -1,6 +1,9 @@
 //! Judges the nodes' signed statuses before git may move a ref. One node that reports a stop denies
 //! the push, against any majority. Only a majority can permit the push, because a single node
 //! cannot prove that the journal has recorded the gate's claim of the move.
+//!
+//! The gate asks each *voter*, which is a node with a vote in Raft. A voter's *status* says whether
+//! a stop covers the intent, and whether the journal has an open claim for it.
 
 use std::collections::BTreeMap;
 
@@ -58,6 +61,7 @@ pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, StatusV1>, waiting
     let permitting = statuses.clone().filter(|it| permits(question, it)).count();
     let not_outstanding = statuses.count() - permitting;
     match waiting {
+        // Even with a permitting majority, wait: one of the remaining voters may know of a stop.
         Waiting::ForAll => Judgement::Wait,
         _ if permitting >= question.majority => Judgement::Permit,
         Waiting::ForMajority => Judgement::Wait,

@@ -1,5 +1,5 @@
 //! Derives the enrolled subjects from the voters' answers, and remembers them. A subject is an
-//! agent, a person or a service with a name and a signing key.
+//! agent, a person or a service with a name and a signing key. A voter is a node with a vote in Raft.
 //!
 //! ```text
 //!   answers of the voters ──agreed──▶ subjects that a majority reports, and of which no voter reports a later change
@@ -60,7 +60,7 @@ impl Subjects {
     }
 
     /// Stores later records and returns whether any of them was new. Ignores changes of a revoked
-    /// subject: the journal never enrols a name twice.
+    /// subject, because the journal never enrols a revoked name again.
     pub fn take<'a>(&mut self, later: impl IntoIterator<Item = &'a ClientIdentityV1>) -> bool {
         let mut is_changed = false;
         for subject in later {

@@ -1,8 +1,9 @@
 //! Fencing: for each ref, the gate accepts only a token that is greater than the last one.
 //!
 //! A token is the number of a commit marker, which the journal issues for each committed intent.
-//! After a loss of the journal, a recovery begins a new history with a greater number. Its markers
-//! go on after all earlier ones, and the earlier ones permit nothing any more.
+//! After a loss of the journal, a recovery begins a new history with a greater number. The markers
+//! of the new history have higher numbers than all earlier markers, and the earlier markers permit
+//! nothing any more.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::{Bytes, IntentDigest, MarkerNumber};
@@ -41,8 +42,8 @@ pub struct AcceptedMove {
 }
 
 /// Checks that the journal has issued this marker in its current history, whose numbers begin at
-/// `first_number`. The nodes prove earlier markers under heads of the current history, so a receipt
-/// does not show the difference.
+/// `first_number`. A receipt cannot show this: the current history still contains earlier markers, and
+/// the nodes prove those markers with its signed heads too.
 ///
 /// # Errors
 /// [`Refused::EndedHistory`] for a marker of an earlier history. A lost part of that history may
@@ -58,8 +59,8 @@ pub fn check_history(marker: MarkerNumber, first_number: u64) -> Result<(), Refu
 /// [`Refused::InvalidToken`] for a number that no journal issues. [`Refused::StaleToken`] for any
 /// other token that is not greater.
 pub fn check_token(last: Option<&AcceptedMove>, next: &AcceptedMove, head: &[u8]) -> Result<(), Refused> {
-    // Markers count from 1. The last number has no successor, so accepting it would block the ref
-    // for ever.
+    // Markers count from 1. No marker can be greater than `u64::MAX`, so accepting that number would
+    // block the ref for ever.
     if next.token.marker.0 == 0 || next.token.marker.0 == u64::MAX {
         return Err(Refused::InvalidToken);
     }
