@@ -1,5 +1,8 @@
-//! Counts the cases of agents and reviewers whenever a page asks. The first count may read the whole journal, so it
-//! outlives its request. Later counts read only new leaves.
+//! Counts the cases of agents and reviewers whenever a page asks. A *case* is an action that persons have decided, and
+//! the cases make up the track record on the autonomy page.
+//!
+//! The first count may read the whole journal, which can take longer than a page waits. So a background task counts,
+//! and goes on after the page's request has ended. Later counts read only new leaves.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,26 +18,30 @@ use tokio::sync::{Notify, watch};
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shortest pause between two counts, however many pages ask.
 const COUNT_PAUSE: Duration = Duration::from_millis(500);
-/// An older count says nothing about the present.
+/// A count that is older than this is stale, and no page shows it.
 const COUNT_AGE_MAX: Duration = Duration::from_secs(10);
 
+/// The result of counting once: all track records, or why they could not be read.
 pub(crate) type Count = Result<Autonomy, Failure>;
 
 /// The latest count, for all pages.
 #[derive(Default)]
 pub(crate) struct SharedCases {
+    /// Wakes the background task when a page asks for a count.
     wanted: Notify,
+    /// The latest count, with the time at which it was finished.
     latest: watch::Sender<Option<(Monotonic, Arc<Count>)>>,
 }
 
 impl SharedCases {
-    /// Asks for a new count. `None` if that takes long, and there is no recent one.
+    /// Asks for a new count, waits briefly for it, and returns the latest count. `None` if the new count is not ready
+    /// in time, and no earlier count is recent enough.
     pub(crate) async fn current(&self) -> Option<Arc<Count>> {
         let mut counts = self.latest.subscribe();
         self.wanted.notify_one();
         let _ = world::timeout(COUNT_TIMEOUT, counts.changed()).await;
-        let (at, count) = counts.borrow().clone()?;
-        (at.elapsed() <= COUNT_AGE_MAX).then_some(count)
+        let (counted_at, count) = counts.borrow().clone()?;
+        (counted_at.elapsed() <= COUNT_AGE_MAX).then_some(count)
     }
 
     /// Counts on demand until the process ends.

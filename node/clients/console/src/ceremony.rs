@@ -1,5 +1,8 @@
-//! What the console and `ceremony.js` exchange about passkeys: options for the browser, and its answers. Bytes are text
-//! in base64url.
+//! The JSON that the console exchanges with its script `ceremony.js`. *Ceremony* is WebAuthn's word for creating a
+//! passkey or signing with one, and is unrelated to the verifiers' key ceremony.
+//!
+//! The console sends options for the browser's WebAuthn call, and the script sends back the browser's answer. Both
+//! sides encode bytes as base64url text.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -51,7 +54,7 @@ pub(super) fn base64url(bytes: &[u8]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// How the browser's options name a passkey.
+/// The JSON object that identifies one passkey in the options for the browser.
 pub(super) fn descriptor(credential_id: &[u8]) -> Value {
     json!({ "type": "public-key", "id": base64url(credential_id) })
 }

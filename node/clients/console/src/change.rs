@@ -1,5 +1,9 @@
 //! What a landing changes: its commits, files and lines, and the routes on which a page loads more of them.
 //!
+//! The page of a landing contains only the first part of a large change. Its script loads the rest from `/git/…` when
+//! the person asks for it. The logs of checks and runs load in the same way, because the gated repository (the one
+//! behind the git gate) stores them too.
+//!
 //! ```text
 //!   gated repository ─▶ clones ─▶ compare: commits, files ─▶ view ─┬─▶ first part in the page
 //!                                    └─▶ diff: lines ─────▶ lines ─┴─▶ /git/…, on demand
@@ -39,6 +43,8 @@ async fn show(State(context): Context, Path(part): Path<String>, uri: Uri) -> Re
     complete(load(&context, &part, &Query::of(&uri))).unwrap_or_else(|it| json_problem(&it))
 }
 
+/// Answers `/git/{part}`. The part is a `log`, further `commits` or `files`, the `lines` of one file, or that file's
+/// `old` or `new` content as a download.
 async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Response, Failure> {
     if part == "log" {
         let format = ObjectFormat::of_name(&query.require::<String>("format")?)?;
@@ -58,8 +64,8 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
     if part == "files" {
         return Ok(view::files(&comparison, &files, skip).await?.into_response());
     }
-    let number: usize = query.require("file")?;
-    let file = files.get(number).ok_or_else(|| invalid("file"))?;
+    let file_number: usize = query.require("file")?;
+    let file = files.get(file_number).ok_or_else(|| invalid("file"))?;
     Ok(match part {
         "old" => download(&file.old_id, comparison.content(&file.old_id).await?),
         "new" => download(&file.new_id, comparison.content(&file.new_id).await?),
@@ -71,7 +77,8 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
     })
 }
 
-/// An agent's steps leave details out, so a fold has the whole log.
+/// Shows a log as *steps*: its lines, with sentences in place of a coding agent's JSON events. The steps leave details
+/// out, so the whole log follows in a fold (a collapsed section) if it differs from them.
 fn stored_log(log: &str) -> Markup {
     let steps = logs::steps(log);
     let whole = logs::without_colours(log);

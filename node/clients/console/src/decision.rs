@@ -1,5 +1,8 @@
 //! A person approves or declines an intent with a passkey.
 //!
+//! One click makes two requests. The first gets a *question*: the intent, with the journal's challenge for this person.
+//! The browser then has the passkey sign, and the second request sends that signature as the person's *answer*.
+//!
 //! ```text
 //!   POST question   click ─▶ challenge of the journal ─▶ options for the browser
 //!   POST answer     signature of the passkey ─▶ leader ─▶ outcome
@@ -39,7 +42,8 @@ pub(super) const UNDECIDED: &str = "undecided";
 /// How long the leader may take to record an answer.
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Questions that a browser has not answered yet. An answer needs the exact question that was signed.
+/// Questions that a browser has not answered yet. They are kept between the two requests, because the leader must get
+/// an answer together with the exact question that was signed.
 #[derive(Default)]
 struct OpenQuestions(Mutex<BTreeMap<IntentDigest, Question>>);
 
@@ -59,6 +63,7 @@ pub(super) struct Click {
     pub(super) reason: String,
     /// Digest of the text that the page shows.
     summary: String,
+    /// The passkey's signature. Only the second request has it.
     pub(super) assertion: Option<SignedByBrowser>,
 }
 
@@ -91,7 +96,7 @@ pub(super) fn routes() -> Routes {
         .route_layer(Extension(Arc::new(OpenQuestions::default())))
 }
 
-/// Opens a challenge for this person, or gets the open one. Returns the options for the browser.
+/// Opens a challenge for this person, or reuses their open challenge. Returns the options for the browser.
 async fn open_question(
     State(context): Context,
     Extension(open): Extension<Arc<OpenQuestions>>,
@@ -104,7 +109,8 @@ async fn open_question(
         let answer = click.answer()?;
         let client = context.current_client().await?;
         let person = Person::new(&client).await?;
-        // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
+        // Check everything that can fail before a challenge is opened. A person gets only a few challenges for one
+        // intent.
         let intent = fetch_intent(&client, digest).await?;
         click.check_text(summary(&intent, &digest).as_bytes())?;
         if answer == Answer::Approve {
@@ -157,7 +163,8 @@ async fn send_answer(
     }))
 }
 
-/// What the page says after the journal has recorded the answer.
+/// What the page says after the journal has recorded the answer. `has_request` is set if the intent belongs to a
+/// request in the landing queue.
 fn outcome(answer: &Answer, recorded: Recorded, has_request: bool) -> Value {
     let Recorded { persons, required, ended } = recorded;
     let is_decided = ended || persons >= required;
@@ -170,7 +177,8 @@ fn outcome(answer: &Answer, recorded: Recorded, has_request: bool) -> Value {
     json!({ "outcome": text, "ended": is_decided })
 }
 
-/// Replaces a refusal by what happened to the intent meanwhile, if it is not undecided any more.
+/// If an answer was refused and the intent has left the state `undecided` meanwhile, returns a failure that says what
+/// happened to the intent. Otherwise returns `failure` unchanged.
 async fn explain(client: &Client, digest: IntentDigest, failure: Failure) -> Failure {
     if failure.code != ExitCode::Refused {
         return failure;

@@ -5,7 +5,8 @@
 //!                                         └─▶ the same on a second device
 //! ```
 //!
-//! The command needs no client and no node, and it enrols nothing itself: persons decide about each record.
+//! The command serves one page on localhost, and writes the *record* (the public part) of each new passkey to a file.
+//! It needs no client and no node, and it enrols nothing itself: persons decide later whether to enrol each record.
 
 mod folder;
 pub(crate) mod session;
@@ -66,6 +67,7 @@ pub(crate) struct Enrol {
 
 /// What the handlers share.
 struct Enrolment {
+    /// The guard's token, which the page's script sends back with each POST.
     token: Option<String>,
     session: Mutex<Session>,
     finished: Notify,
@@ -76,7 +78,7 @@ impl Enrolment {
         self.session.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the person has finished and knows it.
+    /// Waits until the person has finished, and the last answer has had time to reach the page.
     async fn finished(&self) {
         self.finished.notified().await;
         world::sleep(LAST_ANSWER).await;
@@ -156,7 +158,7 @@ fn main_part(session: &Session) -> Markup {
              your face or a PIN. redlatch gets the public half only."
         }
         ul #passkeys {
-            @for name in names(session) {
+            @for name in device_names(session) {
                 li { (name) }
             }
         }
@@ -179,7 +181,7 @@ fn main_part(session: &Session) -> Markup {
 }
 
 /// The names of the devices that have a passkey.
-fn names(session: &Session) -> Vec<String> {
+fn device_names(session: &Session) -> Vec<String> {
     let keys = session.folder.keys.iter();
     keys.map(|key| escape::value(key.platform.as_str())).collect()
 }
@@ -190,14 +192,17 @@ struct Start {
     device: String,
 }
 
+/// First step: returns the options with which the browser creates a passkey.
 async fn start(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
     json_answer(read_json(&body).and_then(|it: Start| enrolment.session().start(&it.device)))
 }
 
+/// Second step: takes the new passkey, and returns the options for a trial signature.
 async fn registered(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
     json_answer(read_json(&body).and_then(|it: NewPasskey| enrolment.session().creation.registered(&it)))
 }
 
+/// Third step: checks the trial signature, and writes the record. Ends the command if the person has enough passkeys.
 async fn signed(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
     let mut session = enrolment.session();
     let written = read_json(&body).and_then(|it: SignedByBrowser| session.signed(&SoftAssertion::from(it)));
@@ -211,6 +216,7 @@ async fn signed(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Respons
     }))
 }
 
+/// Ends the command early, because the person has chosen to finish with one passkey.
 async fn finish(State(enrolment): State<Arc<Enrolment>>) -> Response {
     enrolment.finished.notify_one();
     json_answer(Ok(progress(&enrolment.session(), true, "")))
@@ -218,14 +224,14 @@ async fn finish(State(enrolment): State<Arc<Enrolment>>) -> Response {
 
 /// What the page shows after a step.
 fn progress(session: &Session, is_done: bool, outcome: &str) -> Value {
-    let rest = if is_done {
+    let next_step = if is_done {
         "You can close this page. The terminal says what comes next."
     } else {
         "Now create one on a second device."
     };
     serde_json::json!({
-        "passkeys": names(session),
+        "passkeys": device_names(session),
         "done": is_done,
-        "outcome": format!("{outcome} {rest}").trim(),
+        "outcome": format!("{outcome} {next_step}").trim(),
     })
 }

@@ -1,4 +1,7 @@
-//! Decides who may use the console, from the headers of each request.
+//! Decides who may use the console, from the headers of each request. A person's own console, `console enrol` and the
+//! shared page (`console watch`) put this guard before all their routes.
+//!
+//! A *change* is a request with any method except GET and HEAD. The table shows what each request must have, and why:
 //!
 //! ```text
 //!   every request      Host is the console's own          a foreign name that leads to this computer is refused
@@ -7,9 +10,11 @@
 //!                      x-redlatch-token                   other sites cannot read it from the page
 //! ```
 //!
-//! The shared page has no session. It may ask for its token as a password, and no change gets through there.
+//! The shared page has no session, and refuses every change. It may require a password. Messages call that password
+//! the page's token, but it is unrelated to `x-redlatch-token`.
 //!
-//! Only refused requests count against the rate. So no caller can keep a person from the page, or from a stop.
+//! The rate limit applies only to requests that are refused anyway. So a caller cannot use up the limit to keep a
+//! person from the page, or from a stop.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -39,7 +44,7 @@ const TOKEN_HEADER: &str = "x-redlatch-token";
 pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
 /// How many requests are answered at the same time.
 const REQUESTS_MAX: usize = 64;
-/// What a person needs for a stop. These requests are answered however many others run.
+/// The paths that a person needs to order a stop. A console with a session answers them even above `REQUESTS_MAX`.
 const STOP_PATHS: [&str; 4] = ["/", "/assets/style.css", "/assets/live.js", "/red"];
 
 /// Headers of every response.
@@ -61,16 +66,19 @@ pub(super) struct Guard {
     origin: String,
     /// `None` for the shared page.
     session: Option<Session>,
-    /// The token of the shared page, if it has one.
+    /// The password of the shared page, if that page requires one.
     password: Option<String>,
+    /// One permit for each request that may run at the same time.
     requests: Semaphore,
     refusals: RefusalLog,
 }
 
 /// The secrets of one running console. They end with the process.
 struct Session {
+    /// The secret in the start URL. A browser that presents it gets the cookie.
     start_key: String,
     cookie: String,
+    /// Pages contain this secret, and their scripts send it in `TOKEN_HEADER` with each change.
     token: String,
 }
 
@@ -143,7 +151,7 @@ impl Guard {
         Ok(())
     }
 
-    /// Answers the start URL: sets the cookie and leads to the first page.
+    /// Answers the start URL: sets the cookie and redirects to the first page.
     fn start(&self, uri: &Uri, headers: &HeaderMap) -> Result<Response, Refused> {
         let session = self.session.as_ref();
         let opened = session.filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
@@ -154,7 +162,8 @@ impl Guard {
         Ok((StatusCode::SEE_OTHER, headers).into_response())
     }
 
-    /// Returns the number of this refusal among those of its address.
+    /// Logs a refusal. Returns how many requests from the caller's IP address were refused in the current `WINDOW`,
+    /// including this request.
     fn log(&self, request: &Request, failure: &Failure) -> u32 {
         self.refusals.record(&method_and_path(request), request.extensions().get::<IpAddr>().copied(), &failure.text)
     }
@@ -165,7 +174,8 @@ impl Guard {
         let path = request.uri().path();
         let failure = refused.failure(&self.origin);
         let count = self.log(request, &failure);
-        // A browser asks for the password only after this answer. Behind a proxy, all browsers have one address.
+        // A browser asks its user for the password only after status 401. So a request without a password gets 401 even
+        // above the rate limit. Behind a proxy all browsers share one address, so others may have used up the limit.
         let is_first_visit = !request.headers().contains_key(header::AUTHORIZATION);
         if refused == Refused::NoPassword && (is_first_visit || count <= REFUSALS_MAX) {
             let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="redlatch""#)];
@@ -178,9 +188,10 @@ impl Guard {
         if *method != Method::GET {
             return page::json_problem(&failure);
         }
-        // A link from another site brings no cookie, but a link on this page does.
-        let again = (refused == Refused::NoSession && path != START).then(|| format!("{}{path}", self.origin));
-        page::refusal(&failure, again.as_deref())
+        // The browser withholds the cookie when it follows a link from another site. So the refusal offers a link to
+        // the same path, for which the browser does send the cookie.
+        let retry_url = (refused == Refused::NoSession && path != START).then(|| format!("{}{path}", self.origin));
+        page::refusal(&failure, retry_url.as_deref())
     }
 }
 
@@ -217,6 +228,7 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
     response
 }
 
+/// Passes the request on to its route, unless the guard refuses it or too many requests are running.
 async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
     let method = request.method();
     let uri = request.uri();
@@ -238,10 +250,11 @@ async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-/// Browsers send the password after any name, and programs may send it as a bearer token.
+/// Whether the request has the password. Browsers send it by basic authentication, with any user name. Programs may
+/// send it as a bearer token.
 fn has_password(headers: &HeaderMap, password: &str) -> bool {
     let given = || {
-        let (scheme, value) = only(headers, "authorization")?.split_once(' ')?;
+        let (scheme, value) = single_header(headers, "authorization")?.split_once(' ')?;
         match scheme.to_ascii_lowercase().as_str() {
             "bearer" => Some(value.to_owned()),
             "basic" => {
@@ -255,8 +268,8 @@ fn has_password(headers: &HeaderMap, password: &str) -> bool {
     given().is_some_and(|it| is_same_secret(it.trim(), password))
 }
 
-/// The value of a header that a request has exactly once.
-fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+/// The value of a header. `None` unless the request has that header exactly once.
+fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?;
     match values.next() {
@@ -268,16 +281,16 @@ fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 /// Whether the request names the console's own host. A name that an attacker points at this computer (DNS rebinding)
 /// is another host.
 pub(super) fn is_own_host(headers: &HeaderMap, origin: &str) -> bool {
-    let own = origin.split_once("://").map(|(_, host)| host);
-    own.is_some() && only(headers, "host") == own
+    let own_host = origin.split_once("://").map(|(_, host)| host);
+    own_host.is_some() && single_header(headers, "host") == own_host
 }
 
 pub(super) fn is_own_origin(headers: &HeaderMap, origin: &str) -> bool {
-    only(headers, "origin") == Some(origin)
+    single_header(headers, "origin") == Some(origin)
 }
 
 pub(super) fn has_token(headers: &HeaderMap, token: &str) -> bool {
-    only(headers, TOKEN_HEADER).is_some_and(|it| is_same_secret(it, token))
+    single_header(headers, TOKEN_HEADER).is_some_and(|it| is_same_secret(it, token))
 }
 
 /// Whether any cookie of this name has the value. Another server on this computer can add cookies of the same name.

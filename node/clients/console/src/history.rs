@@ -1,4 +1,5 @@
-//! Keeps an index of the whole journal, so that a search asks no node.
+//! Keeps an index of the whole journal, so that pages can list and search past actions without asking a node. A
+//! background task adds the new leaves to the index.
 //!
 //! ```text
 //!   nodes: new leaves ─▶ Index ─▶ pages
@@ -6,7 +7,7 @@
 //!                        a file in the cache, so that the next start reads only newer leaves
 //! ```
 //!
-//! Nothing here is proven, and nothing that a person signs comes from here.
+//! The index takes the nodes' word, and checks no proof. Nothing that a person signs comes from the index.
 
 pub(crate) mod index;
 #[cfg(test)]
@@ -28,13 +29,14 @@ use redlatch_types::{Canonical, Digest};
 
 use index::Index;
 
-/// The file in the cache. A build in which a field has another meaning needs another name.
+/// The name of the file in the cache. Change the name whenever a saved field changes its meaning, so that old files are
+/// not read.
 const FILE: &str = "history-1.cbor";
 /// Pause between two readings.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long connections are used before the configuration is read again.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
-/// The file is written again when the journal has grown by more than its saved size divided by this.
+/// The file is written again when the journal has grown by more than this fraction of its saved size: 50 means 1/50.
 const GROWTH_BETWEEN_SAVES: u64 = 50;
 
 /// The index, and how far it reaches.
@@ -45,9 +47,10 @@ pub(crate) struct History {
     /// The number of leaves that were read.
     #[n(1)]
     pub(crate) size: u64,
-    /// The organism, and the number of its recoveries.
+    /// Identifies the indexed journal by its organism and by the number of its history, which changes with a recovery.
     #[n(2)]
     journal: String,
+    /// The digest of the last leaf that was read.
     #[n(3)]
     last_leaf: Option<Digest>,
     /// Whether this build could not read a leaf.
@@ -59,15 +62,15 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Begins again, unless the index is of this journal.
+    /// Empties the index if it was built from a different journal.
     fn enter(&mut self, journal: String) {
         if self.journal != journal {
             *self = History { journal, ..History::default() };
         }
     }
 
-    /// Takes the last known leaf again, or the next one. Any other leaf is of another journal: the index then begins
-    /// again, and the result is `false`.
+    /// Adds the next leaf to the index, or accepts a repeat of the last known leaf. Any other leaf shows that the nodes
+    /// have a different journal. In that case, empties the index and returns `false`.
     fn take(&mut self, position: u64, leaf: &[u8]) -> bool {
         let digest = Some(Digest::of(leaf));
         if position == self.size {
@@ -83,7 +86,8 @@ impl History {
         self.size > 0
     }
 
-    /// A missing or damaged file gives an empty history.
+    /// Reads the file, which holds a digest and then the encoded history. A missing or damaged file gives an empty
+    /// history.
     fn load(path: &Path) -> History {
         let bytes = std::fs::read(path).unwrap_or_default();
         let checked = bytes.split_first_chunk().filter(|(digest, rest)| Digest::of(rest).0 == **digest);
@@ -91,7 +95,7 @@ impl History {
     }
 
     fn save(&self, path: &Path) {
-        // A later build must read the leaves that this one could not.
+        // Do not save an index with gaps, so that a newer build reads the leaves that this build could not decode.
         if self.has_gaps {
             return;
         }
@@ -107,7 +111,7 @@ impl History {
 pub(crate) struct SharedHistory(Arc<RwLock<History>>);
 
 impl SharedHistory {
-    /// Never take a second guard while holding this one.
+    /// Locks the history for reading. Never take a second guard while holding this one, because that can deadlock.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, History> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -120,26 +124,28 @@ impl SharedHistory {
     pub(crate) async fn follow(self, common: Common, cache: PathBuf) {
         let path = cache.join(FILE);
         let loaded = tokio::task::block_in_place(|| History::load(&path));
-        let mut saved = loaded.size;
+        let mut saved_size = loaded.size;
         self.change(|it| *it = loaded);
         loop {
-            // The strip on each page says why no node answers.
-            if self.follow_for_a_while(&common, &path, &mut saved).await.is_err() {
+            // Drop the error, because the status strip on each page already says why no node answers.
+            if self.follow_for_a_while(&common, &path, &mut saved_size).await.is_err() {
                 self.change(|it| it.is_caught_up = false);
                 world::sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    async fn follow_for_a_while(&self, common: &Common, path: &Path, saved: &mut u64) -> Result<(), Failure> {
+    /// Polls for new leaves with one client for `CLIENT_LIFETIME`. `saved_size` is the number of leaves at the last
+    /// save.
+    async fn follow_for_a_while(&self, common: &Common, path: &Path, saved_size: &mut u64) -> Result<(), Failure> {
         let client = common.client("approver")?;
         let until = Monotonic::now().plus(CLIENT_LIFETIME);
         while Monotonic::now() < until {
             self.read_new_leaves(&client.for_call().await?, until).await?;
             let size = self.read().size;
-            if size.abs_diff(*saved) > *saved / GROWTH_BETWEEN_SAVES {
+            if size.abs_diff(*saved_size) > *saved_size / GROWTH_BETWEEN_SAVES {
                 tokio::task::block_in_place(|| self.read().save(path));
-                *saved = size;
+                *saved_size = size;
             }
             world::sleep(POLL_INTERVAL).await;
         }
@@ -154,8 +160,10 @@ impl SharedHistory {
             let deadline = Monotonic::now().plus(client.deadline());
             match leaves.poll(deadline).await? {
                 Next::Leaf(it) if self.change(|history| history.take(it.position, &it.leaf)) => {}
+                // `take` has emptied the index, so the next reading starts at the first leaf.
                 Next::Leaf(_) => break,
                 Next::Nothing => {
+                    // Before the deadline, `Nothing` means the end of the journal. After it, it may mean a timeout.
                     self.change(|it| it.is_caught_up = Monotonic::now() < deadline);
                     break;
                 }

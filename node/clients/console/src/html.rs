@@ -1,4 +1,5 @@
-//! How values appear on every page: names, ids, times, and the texts of others.
+//! How values appear on every page: names, ids, times, and texts that persons, agents or programs have written. Pages
+//! show such texts in quotes or frames, so that readers do not take them for redlatch's own words.
 
 use std::collections::BTreeSet;
 
@@ -40,12 +41,12 @@ pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
     html! { span.badge.(tone.class()) { (escape::value(text)) } }
 }
 
-/// A name, or another value that is no prose.
+/// Escapes a name, or another value that is not prose.
 pub(crate) fn plain(value: impl ToString) -> String {
     escape::value(&value.to_string())
 }
 
-/// A word such as `in_force`, for people.
+/// Shows a word such as `in_force` with spaces in place of its underscores.
 pub(crate) fn spaced(word: impl ToString) -> String {
     plain(word).replace('_', " ")
 }
@@ -69,21 +70,23 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// The beginning of an id. Its tooltip has the rest.
+/// The beginning of an id. The tooltip shows the whole id.
 pub(crate) fn short_id(id: impl ToString) -> Markup {
     let id = plain(id);
     html! { code.id title=(id) { (id.get(..ID_DIGITS).unwrap_or(&id)) } }
 }
 
-/// A sentence of redlatch in which each id is short, and each time is local.
+/// Shows a sentence that redlatch has written, with shortened ids, and with times in the reader's time zone.
 pub(crate) fn sentence(text: &str) -> Markup {
     abridged(&escape::value(text))
 }
 
+/// Whether the word has the form of a timestamp that `rfc3339` writes.
 pub(crate) fn is_time(word: &str) -> bool {
     word.replace(|it: char| it.is_ascii_digit(), "0") == "0000-00-00T00:00:00.000Z"
 }
 
+/// Shortens the ids in an escaped text, and marks its timestamps for the script that converts them to local time.
 fn abridged(escaped: &str) -> Markup {
     let is_id = |word: &str| matches!(word.len(), 40 | 64) && word.bytes().all(|it| it.is_ascii_hexdigit());
     html! {
@@ -113,12 +116,12 @@ pub(crate) fn time_left(until_ms: u64) -> String {
     }
 }
 
-/// A name with its exact value, for a list `dl`.
+/// A name with its exact value, as an entry of a `<dl>` list.
 pub(crate) fn fact(name: &str, value: &str) -> Markup {
     row(name, html! { (escape::field(name, value)) })
 }
 
-/// A name with any content, for a list `dl`.
+/// A name with any content, as an entry of a `<dl>` list.
 pub(crate) fn row(name: &str, content: Markup) -> Markup {
     html! { div.fact { dt { (name) } dd { (content) } } }
 }
@@ -133,7 +136,8 @@ pub(crate) fn quoted_title(text: &str) -> Markup {
     quoted(&shorten(text.to_owned(), TITLE_CHARS_MAX))
 }
 
-/// Texts by people or agents, in a frame with their author. So readers do not mistake them for facts.
+/// Texts by people or agents, in a frame with their author. The frame keeps readers from mistaking them for facts. Each
+/// entry of `texts` is a label and its text.
 pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
     let escaped = |name: &str, text: &str| {
         if escape::holds_prose(name) {
@@ -166,7 +170,7 @@ fn framed(author: &str, content: Markup) -> Markup {
 
 /// Why a part of a page is missing.
 pub(crate) fn problem(failure: &Failure) -> Markup {
-    let capital = |text: &str| {
+    let capitalised = |text: &str| {
         let mut text = escape::lines(text);
         if !text.starts_with("redlatch")
             && let Some(first) = text.get_mut(..1)
@@ -175,15 +179,18 @@ pub(crate) fn problem(failure: &Failure) -> Markup {
         }
         text
     };
-    html! { div.warning { @for text in [&failure.text].into_iter().chain(&failure.hint) { p { (capital(text)) } } } }
+    html! {
+        div.warning { @for text in [&failure.text].into_iter().chain(&failure.hint) { p { (capitalised(text)) } } }
+    }
 }
 
-/// A button that replaces itself by the content at `url`. Until then, persons have not read all if `is_required`.
+/// A button that replaces itself by the content at `url`. If `is_required` is set, the page counts as not fully read
+/// until the content is loaded.
 pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
     html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
 }
 
-/// Names a risk class above the lowest. A reader would take "low risk" for a judgement of the change.
+/// Shows the risk class, unless it is the lowest. A reader would mistake "low risk" for a judgement of the change.
 pub(crate) fn raised_risk(class: &str) -> Markup {
     html! { @if class != RiskClass::Low.word() { " · " (plain(class)) " risk" } }
 }

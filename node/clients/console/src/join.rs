@@ -1,7 +1,11 @@
 //! The public routes of invitations: the page on which a person creates a passkey, and the answers to `redlatch join`.
 //!
-//! Each request has the link's secret in its body. Only the answer to a passkey's own signature has that passkey's code.
-//! So a person whose link was stolen has no code to read aloud.
+//! The served console offers these routes without a login. Instead, the body of each POST carries the secret from the
+//! invitation's link.
+//!
+//! The newcomer reads a *code*, the fingerprint of their new passkey, aloud to the person who lets them in. The console
+//! sends that code only in its answer to the passkey's own signature. So if a thief has used the link, the invited
+//! person has no code to read aloud.
 
 #[cfg(test)]
 mod tests;
@@ -81,6 +85,8 @@ async fn answer(State(context): State<Arc<JoinContext>>, Path(step): Path<String
 }
 
 impl JoinContext {
+    /// Answers one request. `state` only reports the invitation's stage. With `host`, an agent or runner submits its
+    /// public keys. The other steps create a person's passkey.
     fn take_step(&self, step: &str, request: &JoinRequest) -> Result<Value, Failure> {
         let now = world::now_unix_ms();
         let (invitation, stage) = self.store.find(&request.secret, now)?;

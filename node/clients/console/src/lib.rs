@@ -2,17 +2,22 @@
 //!
 //! ```text
 //!   browser ══ loopback, guard ══▶ console ── the person's own client key, mutual TLS ──▶ nodes, sentinel
-//!                                     ├── live: the present, read every second ──▶ pages, notifications
+//!                                     ├── live: the state, read every second ────▶ pages, notifications
 //!                                     ├── history: an index of the journal ──────▶ pages
-//!                                     ├── cases: the numbers of agents ──────────▶ pages
+//!                                     ├── cases: the track records of agents ────▶ pages
 //!                                     ├── change: clones of the repositories ────▶ pages
 //!                                     └── brain: advice from these clones ───────▶ pages
 //! ```
 //!
-//! The console renders the text that a person signs from an intent that it has proven itself. So the person trusts only
-//! their own computer. `console watch` serves one page for a whole company. That server could show one text and let
-//! people sign another, so it has no route on which anything can be signed or stopped. A team that trusts its
-//! server runs `console serve`, which has all pages behind a login.
+//! The console runs in three ways:
+//!
+//! `redlatch console` is a person's *own console*, on their computer. It verifies the proof of an intent itself, and
+//! renders the text to sign from that intent. So the person trusts only their own computer.
+//!
+//! `console watch` serves the *shared page* for a whole company. That server could show one text and let people sign
+//! another, so it has no route on which anything can be signed or stopped.
+//!
+//! `console serve` is the *served console*, for a team that trusts its server. It has all pages behind a login.
 //!
 //! This crate must not depend on RocksDB or openraft, because persons build it on their laptops.
 
@@ -80,7 +85,7 @@ use visitor::Visitor;
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long running requests may take after the console was told to stop.
-const LAST_ANSWERS: Duration = Duration::from_secs(3);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Options of `redlatch console`.
 #[derive(Args)]
@@ -110,7 +115,7 @@ enum ConsoleCommand {
 /// What the routes of a console share.
 #[derive(Clone)]
 pub(crate) struct ConsoleContext {
-    /// Opens a client for each action, so that changed files count at once.
+    /// The global options. Each action opens a new client from them, so that edits to the client's files apply at once.
     pub(crate) common: Common,
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
@@ -120,11 +125,12 @@ pub(crate) struct ConsoleContext {
     pub(crate) cases: Arc<SharedCases>,
     /// Whether this is the shared page, which cannot decide or stop.
     pub(crate) shows_only: bool,
-    /// What scripts send back with each change.
+    /// The secret that a page's scripts send back with each POST, so that other sites cannot forge the request.
     token: Option<String>,
     live: watch::Receiver<Arc<LiveView>>,
     /// The person who has logged in, if this is the served console.
     pub(crate) visitor: Option<Arc<Visitor>>,
+    /// Keeps the cache folder alive, if it is a temporary folder.
     _temporary_cache: Option<Arc<TempDir>>,
 }
 
@@ -132,7 +138,9 @@ pub(crate) struct ConsoleContext {
 pub(crate) type Routes = Router<Arc<ConsoleContext>>;
 
 impl ConsoleContext {
-    /// Begins to read the history. Returns the sender of the live views too. Without a token, the pages only show.
+    /// Creates the context, and starts the background tasks for the history and the cases. Also returns the sender
+    /// through which `live::follow` publishes each new view. If `token` is `None`, the pages can neither decide nor
+    /// stop.
     fn start(
         common: &Common,
         origin: String,
@@ -183,7 +191,8 @@ impl ConsoleContext {
         Arc::new(ConsoleContext { visitor, token: Some(token), shows_only: false, ..self.clone() })
     }
 
-    /// The served console fetches with its own logins, so the person's scopes decide which repositories and realms it shows.
+    /// Fails if the logged-in person's scopes do not include this repository or realm. Only the served console needs
+    /// this check, because it fetches with the server's credentials, and not with the person's.
     pub(crate) fn check_may_read(&self, repository: &str) -> Result<(), Failure> {
         let Some(visitor) = &self.visitor else { return Ok(()) };
         let view = self.live();
@@ -203,13 +212,14 @@ impl ConsoleContext {
         })
     }
 
-    /// Like [`ConsoleContext::client`], after it has followed the changes of the roster.
+    /// Like [`ConsoleContext::client`], but first updates the client to the current roster.
     pub(crate) async fn current_client(&self) -> Result<Client, Failure> {
         self.client()?.for_call().await
     }
 }
 
-/// The folder for the index and the clones. It is a temporary one if the client has no state folder to write to.
+/// The folder for the index and the clones. If the client has no writable state folder, returns a temporary folder,
+/// together with the guard that deletes it.
 fn cache_folder(state: &Path) -> Result<(PathBuf, Option<TempDir>), FileError> {
     let kept = std::path::absolute(state).map(|it| it.join("console"));
     if let Ok(kept) = kept
@@ -279,7 +289,7 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     let background = async {
         let reading = live::follow(common.clone(), views);
         let warning = warn_unlisted_origin(live.clone(), &context.origin);
-        // `reading` never ends, so this block has its type, `Infallible`.
+        // `reading` never ends. `.0` selects its result type, `Infallible`, as the type of this block.
         futures::join!(reading, notify::run(notify, live.clone()), warning).0
     };
     tokio::select! {
@@ -311,7 +321,7 @@ fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Says in the terminal if no key of a person works at the console's address.
+/// Warns in the terminal if the constitution does not list the console's address, so that no passkey works there.
 async fn warn_unlisted_origin(mut live: watch::Receiver<Arc<LiveView>>, origin: &str) {
     let Ok(view) = live.wait_for(|it| it.origins.is_some()).await else {
         return;
@@ -321,8 +331,8 @@ async fn warn_unlisted_origin(mut live: watch::Receiver<Arc<LiveView>>, origin: 
     }
 }
 
-/// Listens on 127.0.0.1, and on [::1] if this computer has it. Both are `localhost` for a browser, so no other program
-/// may have one of them. Other users of the computer cannot connect.
+/// Listens on 127.0.0.1, and on [::1] if this computer has it. A browser may use either address for `localhost`, so
+/// this fails if another program has the port on either address. Other users of the computer cannot connect.
 ///
 /// # Errors
 /// [`Failure`] if the port is taken.
@@ -370,7 +380,7 @@ async fn serve(listeners: Vec<impl Listener<Addr = SocketAddr>>, routes: Router)
     });
     let stopped = async {
         world::stop_signal().await;
-        world::sleep(LAST_ANSWERS).await;
+        world::sleep(SHUTDOWN_TIMEOUT).await;
     };
     tokio::select! {
         _ = join_all(servers) => {}

@@ -5,8 +5,11 @@
 //!   services: open REDs, blocked scopes, calls ───┴─▶ LiveView, judged as by `status` ─▶ pages, notifications
 //! ```
 //!
-//! Nothing here is proven. The page of an intent proves what a person signs. If an answer is missing, the view says so
-//! and keeps the earlier content with its age.
+//! A *reading* is one round of these questions, and the *view* (`LiveView`) holds the answers. If an answer is missing,
+//! the view says so and keeps the earlier content with its age.
+//!
+//! The view takes the word of nodes and services, and checks no proof. The page of an intent verifies separately what a
+//! person signs.
 
 pub(crate) mod missions;
 
@@ -41,13 +44,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two questions to the sentinel and the actuator. Each question opens a new connection. The nodes report
 /// a stop as well, and sooner.
 const PARTY_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause between two readings of the work, which ask the brain.
+/// Pause between two readings of `LiveView::work`. Each of these readings asks the brain.
 const WORK_INTERVAL: Duration = Duration::from_secs(15);
 /// How long each party may take for its answers, in seconds.
 const ANSWER_SECONDS: u64 = 2;
 /// How long connections and the person's enrolment are used before both are read again.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
-/// A view older than this says nothing about the present.
+/// A view older than this is stale.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(10);
 /// How many intents are fetched at most in one reading. The next reading fetches more.
 const FETCHES_MAX: usize = 32;
@@ -62,7 +65,7 @@ pub(crate) struct LiveView {
     pub(crate) backup_at_ms: Option<u64>,
     /// `None` if the latest attempt to read it has failed.
     pub(crate) manifest: Option<Manifest>,
-    /// Missions, releases and the brain's counts. A loop of its own reads them.
+    /// Missions, releases and the brain's counts. The separate loop `follow_work` reads them.
     pub(crate) work: Arc<Work>,
     /// The intents that are not over, the latest first.
     pub(crate) intents: Vec<v1::LiveIntent>,
@@ -78,13 +81,13 @@ pub(crate) struct LiveView {
     pub(crate) waiting: BTreeMap<Vec<u8>, Action>,
     /// The rules and parties. `None` until a node has answered.
     pub(crate) rules: Option<Arc<InForce>>,
-    /// One for each ground in the rules.
+    /// The stops that are in force, one for each ground in `rules`.
     pub(crate) stops: Vec<Stop>,
     /// Since when [`LiveView::alarms`] is not empty.
     pub(crate) alarmed_since: Option<Monotonic>,
     /// The owner of the console's key. `None` if no person owns it.
     pub(crate) person: Option<String>,
-    /// Where persons may be asked, as the constitution lists it. `None` until a node has answered.
+    /// The web addresses at which the constitution lets persons approve. `None` until a node has answered.
     pub(crate) origins: Option<Vec<String>>,
     /// When everything was read last. `None` if that never succeeded.
     pub(crate) read_at: Option<Monotonic>,
@@ -101,14 +104,14 @@ pub(crate) enum Condition {
     Stopped,
     /// [`State::Unavailable`].
     Unavailable,
-    /// Green, but a party or a repository needs attention.
+    /// `State::Green`, but a party or a repository needs attention.
     Degraded,
-    /// Green.
+    /// `State::Green`, without any problem.
     Running,
 }
 
 impl LiveView {
-    /// Whether the view says something about the present.
+    /// Whether the latest reading has succeeded, and is recent.
     pub(crate) fn is_current(&self) -> bool {
         let is_fresh = self.read_at.is_some_and(|it| it.elapsed() <= VIEW_AGE_MAX);
         is_fresh && self.problem.is_none()
@@ -125,7 +128,7 @@ impl LiveView {
         }
     }
 
-    /// The problems of the status. A view that says nothing about the present has an outage instead.
+    /// The problems of the status. If the view is not current, returns a single outage that says why.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         if self.is_current() {
             return self.status.problems.clone();
@@ -135,7 +138,7 @@ impl LiveView {
         vec![Problem::unavailable(text, "Run redlatch status")]
     }
 
-    /// The page `/metrics`. Without a current view, no party counts as running or as down.
+    /// The page `/metrics`. If the view is not current, the page reports no party as running or as down.
     pub(crate) fn metrics(&self) -> String {
         let mut parties = health::parties(&self.status, self.rules.as_deref(), &self.observed);
         if !self.is_current() {
@@ -179,7 +182,7 @@ impl LiveView {
             && !self.is_mine(&intent.proposer)
             && !intent.approvers.contains(person)
             && !intent.decliners.contains(person)
-            // An older node does not tell, and then every person may answer.
+            // A node of an older version does not list the awaited persons. Then every person may answer.
             && intent.awaited.as_ref().is_none_or(|it| it.persons.contains(person))
     }
 }
@@ -189,12 +192,13 @@ pub(crate) fn waits_for_people(intent: &v1::LiveIntent) -> bool {
     intent.stage == "frozen" && intent.variant == AuthorityVariant::Human.word() && !is_approved_landing(intent)
 }
 
-/// The persons whose approval would still help. Empty if the node is too old to tell.
+/// The persons whose approval would still help. Empty if the node's version is too old to list them.
 pub(crate) fn awaited(intent: &v1::LiveIntent) -> &[String] {
     intent.awaited.as_ref().map(|it| it.persons.as_slice()).unwrap_or_default()
 }
 
-/// Whether a landing has all its approvals. A review then stays frozen, and the final intent has the same approvers.
+/// Whether a landing has all its approvals. The stage does not show that: an approved review stays in the stage
+/// `frozen`, and the landing's final intent starts in that stage with the review's approvers.
 pub(crate) fn is_approved_landing(intent: &v1::LiveIntent) -> bool {
     intent.action == ActionClass::Land.word() && intent.approvers.len() >= intent.required.max(1) as usize
 }
@@ -243,7 +247,7 @@ async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Re
     }
 }
 
-/// Reads everything once, and opens new connections if there are none or they are old.
+/// Reads everything once, after replacing the reader if it is missing or older than `CLIENT_LIFETIME`.
 async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView) -> Result<(), Failure> {
     let is_old = |it: &Reader| it.opened_at.elapsed() > CLIENT_LIFETIME;
     if reader.as_ref().is_none_or(is_old) {
@@ -260,7 +264,7 @@ async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView)
     Ok(())
 }
 
-/// Connections of the console.
+/// The client that the readings use, with the rules that it has read last.
 struct Reader {
     client: Client,
     opened_at: Monotonic,
@@ -273,43 +277,46 @@ impl Reader {
     async fn open(common: &Common, view: &mut LiveView) -> Result<Reader, Failure> {
         let client = common.current_client("approver").await?;
         let in_force = client.in_force().await?;
-        // A key of an operator can look, and belongs to no person.
+        // The console also works with an operator's key, which may read but belongs to no person.
         view.person = match Person::new(&client).await {
             Ok(person) => Some(person.name().to_string()),
             Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(_) => None,
         };
-        // After a recovery, the number of a ground may mean another stop.
+        // Forget the cached stops, because after a recovery the same ground number may mean another stop.
         view.stops.clear();
         Ok(Reader { client, opened_at: Monotonic::now(), rules: Arc::new(in_force), parties_asked_at: None })
     }
 
+    /// Updates the view. Asks the nodes each time, and the services only every `PARTY_INTERVAL`. Reads the rules again
+    /// at that interval too, and whenever the stops or the autonomy epoch have changed.
     async fn read(&mut self, view: &mut LiveView) -> Result<(), Failure> {
         self.client.restart_deadline();
         let client = &self.client;
         let asked_at = self.parties_asked_at;
-        let is_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
-        let known = view.missions.as_deref().unwrap_or_default();
+        let are_services_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
+        let known_missions = view.missions.as_deref().unwrap_or_default();
         let facts = async {
-            if is_due {
+            if are_services_due {
                 observe::facts(client).await
             } else {
                 Ok((status::of_nodes(client).await?, view.observed.clone()))
             }
         };
-        let backup = async { if is_due { Box::pin(status::report_backup(client)).await } else { view.backup_at_ms } };
+        let backup =
+            async { if are_services_due { Box::pin(status::report_backup(client)).await } else { view.backup_at_ms } };
         let (facts, backup_at_ms, intents, missions) = futures::join!(
             facts,
             backup,
             client.nodes.intents(client.deadline()),
-            missions::read(client, &self.rules, known),
+            missions::read(client, &self.rules, known_missions),
         );
         view.backup_at_ms = backup_at_ms;
-        if is_due {
+        if are_services_due {
             self.parties_asked_at = Some(Monotonic::now());
             view.manifest = None;
         }
-        // Everything else counts also without the missions.
+        // A failure to list the missions does not fail the reading.
         view.missions = missions.ok();
         let (mut report, observed) = facts?;
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
@@ -317,16 +324,17 @@ impl Reader {
         }
         let has_changed = (&report.stops, report.autonomy_epoch) != (&view.status.stops, view.status.autonomy_epoch);
         client.restart_deadline();
-        // Without a majority the earlier rules stay, and the status says so.
+        // Reading the rules needs a majority of the nodes. Without it, keep the earlier rules: the status reports the
+        // missing majority.
         let mut fresh_rules = None;
-        if (is_due || has_changed)
+        if (are_services_due || has_changed)
             && let Ok(rules) = client.in_force().await
         {
             self.rules = Arc::new(rules);
             fresh_rules = Some(&*self.rules);
         }
         report.judge(Some(&self.rules), &observed);
-        if is_due {
+        if are_services_due {
             let now_ms = world::now_unix_ms();
             view.manifest = Some(manifest::assemble(&report, fresh_rules, &observed, now_ms).with_work(&view.work));
         }
@@ -344,22 +352,24 @@ impl Reader {
     }
 }
 
-/// Where persons may be asked.
+/// The web addresses at which the constitution lets persons approve, for all relying parties.
 fn origins(in_force: &InForce) -> Vec<String> {
     let constitution = &in_force.constitution;
-    let more = constitution.relying_parties.iter();
-    let origins = more.flat_map(|it| &it.origins);
+    let relying_parties = constitution.relying_parties.iter();
+    let origins = relying_parties.flat_map(|it| &it.origins);
     let origins = constitution.webauthn_origins.iter().chain(origins);
     origins.map(ToString::to_string).collect()
 }
 
-/// `None` if no node sends the leaf. The next reading asks again.
+/// The position and the event of the leaf with this key. `None` if no node sends a readable leaf. The next reading asks
+/// again.
 async fn read_leaf(client: &Client, key: IndexKey) -> Option<(u64, Event)> {
     let at = v1::leaf_at::At::IndexKey(key.to_bytes());
     let (position, leaf) = client.nodes.leaf(at, client.deadline()).await.ok()?;
     Some((position, Event::from_canonical(&leaf).ok()?))
 }
 
+/// The stop of a ground, with the details from its leaf. Reuses the stop in `known` if that leaf was read before.
 async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
     if let Some(known) = known.iter().find(|it| it.ground == *ground && it.position.is_some()) {
         return known.clone();
@@ -373,7 +383,8 @@ async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
     stop.unwrap_or_else(|| Stop::of_ground(ground))
 }
 
-/// Reads the freezes of the intents that wait for persons. The history may not have reached them yet.
+/// Fills `view.waiting` from the `Frozen` leaves of the intents that wait for persons. Asks the nodes for these leaves,
+/// because the index of the history may not have reached them yet.
 async fn read_waiting(client: &Client, view: &mut LiveView) {
     let digests = || view.intents.iter().filter(|it| waits_for_people(it)).map(|it| &it.intent_digest);
     view.waiting.retain(|known, _| digests().any(|it| it == known));

@@ -1,4 +1,5 @@
-//! A person marks an action as wrong. That can only lower autonomy, so it needs no passkey.
+//! The route by which a person marks a past action as wrong, from the page of its intent. The *mark* counts as an error
+//! in the agent's track record. That can only lower the agent's autonomy, so it needs no passkey.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::Routes;
 use crate::page::{json_answer, read_json};
 use crate::request::{Context, complete, parse};
 
-/// How long the answer waits until the history has the mark. The next page shows it from there.
+/// How long the response waits for the mark to reach the index of the history. The page that loads next reads the mark
+/// from that index.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -35,13 +37,13 @@ async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) 
         let form = read_json::<Form>(&body)?;
         let client = context.client()?;
         client.mark_wrong(intent, form.cause.trim()).await?;
-        let is_shown = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());
-        let shown = async {
-            while !is_shown() {
+        let is_indexed = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());
+        let until_indexed = async {
+            while !is_indexed() {
                 world::sleep(POLL_INTERVAL).await;
             }
         };
-        let _ = world::timeout(HISTORY_TIMEOUT, shown).await;
+        let _ = world::timeout(HISTORY_TIMEOUT, until_indexed).await;
         Ok(json!({ "page": format!("/intents/{intent}") }))
     }))
 }

@@ -1,4 +1,5 @@
-//! A person answers the question of a mission with a passkey.
+//! A person answers the question of a mission with a passkey, for example to confirm its scope or to judge a claim. The
+//! script on the mission's page makes two requests for one click:
 //!
 //! ```text
 //!   POST question   click ─▶ value to sign ─▶ options for the browser
@@ -31,11 +32,11 @@ use super::{Routes, passkey};
 /// A button: the answer that it sends, and its text.
 pub(super) type Button = (&'static str, &'static str);
 
-/// The ends that a person can give a mission.
+/// The buttons with which a person ends a mission.
 pub(super) const ENDS: [Button; 3] =
     [("failed", "End as failed"), ("cancelled", "End as cancelled"), ("superseded", "End as superseded")];
 
-/// Ends a closing mission at once.
+/// The button that ends a closing mission at once, without waiting for its cleanup.
 pub(super) const WAIVE_CLEANUP: Button = ("waive-cleanup", "End without the cleanup");
 
 pub(super) fn routes() -> Routes {
@@ -44,8 +45,8 @@ pub(super) fn routes() -> Routes {
         .route("/missions/{id}/answer", post(submit_answer))
 }
 
-/// Accepts only the mission's exact name. The page's RED takes its scope from the address, and `mission:7` would not
-/// stop mission `m7`.
+/// Reads the mission's number from its id in the page's address. Accepts only the exact id, such as `m7`, and not `7`.
+/// The stop button builds its scope from the address, and the scope `mission:7` would not stop mission `m7`.
 pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
     let name: Option<MissionId> = id.parse().ok();
     name.and_then(|it| it.number()).ok_or_else(|| {
@@ -54,7 +55,7 @@ pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
     })
 }
 
-/// Everything that an answer can be about: the current question, and the scope.
+/// The text that a person reads before answering: the current question, the mission's scope, and its cleanup.
 pub(super) fn read(mission: &MissionFacts) -> Result<Reading, Failure> {
     let mut reading = Reading::new(mission);
     if mission.state.current_contract().is_some() {
@@ -85,7 +86,8 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
     }
 }
 
-/// The answer that a click means, and the value that the passkey signs. Fails if the page shows another text.
+/// Returns the answer that a click means, the value that the passkey signs, and the mission as it is now. Fails if the
+/// text on the page differs from the mission's current text.
 async fn unsigned_answer(
     client: &Client,
     id: &str,
@@ -102,8 +104,8 @@ async fn unsigned_answer(
         Failure::new(ExitCode::Usage, text)
     })?;
     let answer = question::unsigned_answer(&mission, decision, reason)?;
-    let scope = *client.signed_status().await?.scope();
-    let value = answer.to_sign(&scope);
+    let signature_scope = *client.signed_status().await?.scope();
+    let value = answer.to_sign(&signature_scope);
     Ok((answer, value, mission))
 }
 
@@ -135,7 +137,7 @@ async fn submit_answer(State(context): Context, Path(id): Path<String>, body: By
         let key = passkey::signer(&person, &person.usable_keys(), &assertion)?;
         answer.assertion = record(ChallengeId(value), key, assertion);
         let decision = answer.decision.clone();
-        // The person has signed, so slow answers before must not stop this.
+        // The person has signed. Start a new deadline, so that slow earlier calls cannot make the submission time out.
         client.restart_deadline();
         let head = question::submit(&client, answer).await?;
         let result = question::result(&client, &mission, &decision, head).await?;

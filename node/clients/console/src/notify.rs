@@ -1,6 +1,8 @@
-//! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
-//! for persons, for each RED that the journal has latched, for each drift, for each grant that runs out, for each
-//! outage that lasts, and for new counts of the brain's gardener.
+//! Tells people that something needs them, by signed messages to a webhook. A console with `--notify` runs this task,
+//! which looks for *events* in each new `LiveView`, and sends one message for each event.
+//!
+//! An event is an approval or a mission that waits for persons, a latched RED, a drift, a grant that runs out, or an
+//! outage that lasts. A change in a repository's *garden*, the brain's counts of what has gone stale, is an event too.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -107,11 +109,12 @@ struct WaitingMission<'a> {
     mission: &'a str,
     goal: &'a str,
     agent: &'a str,
-    /// What the persons do: `confirm` the scope, or `judge` a claim. After `unready` they can waive a worker's readiness.
+    /// What the persons do: `confirm` the scope, or `judge` a claim. `unready` means that a required worker is not
+    /// ready, and that the persons can let the mission open anyway.
     next: &'a str,
-    /// Why the journal calls a founder, such as `attempts`.
+    /// Why the mission is stalled and needs a founder, such as `attempts`.
     stall: Option<&'a str>,
-    /// Who can do that.
+    /// The persons who can answer.
     persons: &'a [String],
     link: String,
 }
@@ -196,8 +199,8 @@ impl Webhook {
         let signature = sign(&self.key, &message.id, &timestamp, &message.body);
         let headers =
             [("webhook-id", message.id.clone()), ("webhook-timestamp", timestamp), ("webhook-signature", signature)];
-        let told = self.service.tell(&headers, message.body.clone());
-        let status = world::timeout(ATTEMPT_TIMEOUT, told).await;
+        let sending = self.service.tell(&headers, message.body.clone());
+        let status = world::timeout(ATTEMPT_TIMEOUT, sending).await;
         let status = status
             .map_err(|_| "the webhook did not answer in time".to_owned())?
             .map_err(|fault| format!("the webhook {fault}"))?;
@@ -223,9 +226,9 @@ pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<
     };
     let mut queue = Queue::default();
     loop {
-        let shown = Arc::clone(&live.borrow_and_update());
+        let live_view = Arc::clone(&live.borrow_and_update());
         let now = Monotonic::now();
-        if add_events(&mut queue, &shown, &settings.origin, now) {
+        if add_events(&mut queue, &live_view, &settings.origin, now) {
             note("too many notifications wait for the webhook: the oldest ones are dropped");
         }
         if let Some(message) = queue.take_due(now) {
@@ -248,54 +251,59 @@ async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
         return;
     };
     let id = message.id.clone();
-    let is_first = message.attempts == 0;
+    let is_first_failure = message.attempts == 0;
     if !queue.retry(message, Monotonic::now()) {
         note(&format!("notification {id} was not delivered: {why}"));
-    } else if is_first {
+    } else if is_first_failure {
         note(&format!("notification {id} is sent again later: {why}"));
     }
 }
 
-/// Queues a message for every event that had none. Returns whether older messages had to make room.
-fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
-    let mut has_dropped = add_alarms(queue, shown, origin, now);
-    for stop in &shown.status.stops {
+/// Queues a message for every event that has not had a message yet. Returns whether older messages were dropped to make
+/// room.
+///
+/// The id of a message identifies its event. The flag that `Queue::add` takes is `true` for the urgent events: stops,
+/// drifts and outages.
+fn add_events(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
+    let mut has_dropped = add_alarms(queue, live_view, origin, now);
+    for stop in &live_view.status.stops {
         if let Some(latch) = view::latch_of_stop(stop) {
-            let id = format!("red-{}-{latch}", shown.status.organism);
+            let id = format!("red-{}-{latch}", live_view.status.organism);
             has_dropped |= queue.add(id, true, || red_body(latch, stop, origin), now);
         }
     }
-    for drift in shown.status.drifts.iter().filter(|it| it.is_known()) {
-        let about = Digest::of(format!("{} {} {}", shown.status.organism, drift.repository, drift.text).as_bytes());
+    for drift in live_view.status.drifts.iter().filter(|it| it.is_known()) {
+        let about = Digest::of(format!("{} {} {}", live_view.status.organism, drift.repository, drift.text).as_bytes());
         let sentence = format!("drift in {}: {}", drift.repository, drift.text);
         let body = || body("repository.drifted", chat_text(&sentence, &format!("{origin}/")), drift);
         has_dropped |= queue.add(format!("drift-{about}"), true, body, now);
     }
-    // The latest intent comes first in the view. If there are too many, it must stay in the queue.
-    let waiting = shown.intents.iter().rev();
+    // The view lists the latest intent first. Queue the oldest first, so that a full queue keeps the latest intent.
+    let waiting = live_view.intents.iter().rev();
     for intent in waiting.filter(|it| waits_for_people(it)) {
         let digest = hex::encode(&intent.intent_digest);
         let id = format!("approval-{digest}");
         let body = || approval_body(&digest, intent, origin);
         has_dropped |= queue.add(id, false, body, now);
     }
-    let missions = shown.missions.iter().flatten();
+    let missions = live_view.missions.iter().flatten();
     for mission in missions.filter(|it| it.has_question()) {
         let number = MissionNumber(mission.summary.mission).id().to_string();
-        let organism = &shown.status.organism;
+        let organism = &live_view.status.organism;
         let head = mission.question_head();
         let id = format!("mission-{organism}-{number}.{head}");
         let body = || mission_body(&number, mission, origin);
         has_dropped |= queue.add(id, false, body, now);
     }
-    for (grant, committed) in &shown.running_out {
+    for (grant, committed) in &live_view.running_out {
         let body = || grant_body(grant, *committed, origin);
         has_dropped |= queue.add(format!("grant-{}", grant.id()), false, body, now);
     }
-    // The id needs the organism. It leaves out the commit, because a landing that changes no count is no news.
-    for garden in shown.work.gardens.iter().filter(|_| !shown.status.organism.is_empty()) {
+    // The id includes the organism, so wait until the organism is known. The id leaves out the commit, because a
+    // landing that changes no count needs no new message.
+    for garden in live_view.work.gardens.iter().filter(|_| !live_view.status.organism.is_empty()) {
         if garden.counts.counts().iter().any(|(_, count)| count.is_some_and(|count| count > 0)) {
-            let about = format!("{} {} {}", shown.status.organism, garden.repository, garden.counts);
+            let about = format!("{} {} {}", live_view.status.organism, garden.repository, garden.counts);
             let id = format!("stale-{}", Digest::of(about.as_bytes()));
             has_dropped |= queue.add(id, false, || garden_body(garden, origin), now);
         }
@@ -303,19 +311,20 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     has_dropped
 }
 
-/// Like [`add_events`], for the problems that have lasted. Each day announces them again.
-fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
+/// Like [`add_events`], for the problems that have lasted for `ALARM_DELAY`. The id includes the day, so these problems
+/// are announced again every day.
+fn add_alarms(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
     let has_lasted = |since| now.since(since) >= ALARM_DELAY;
-    if !shown.alarmed_since.is_some_and(has_lasted) {
+    if !live_view.alarmed_since.is_some_and(has_lasted) {
         return false;
     }
-    let organism = &shown.status.organism;
+    let organism = &live_view.status.organism;
     let day = world::now_unix_ms() / DAY_MS;
     let mut has_dropped = false;
-    for it in shown.alarms() {
+    for it in live_view.alarms() {
         let effect = it.effect.word();
         let next = &it.next;
-        // The text may contain an age.
+        // Leave the problem's text out of the id, because the text may contain an age, which keeps changing.
         let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
         let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
         let text = chat_text(&it.text, &format!("{origin}/organism"));
@@ -387,12 +396,13 @@ fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
     body("red.latched", chat_text(&sentence, &data.link), data)
 }
 
-/// Puts the names first, before any text that an agent has chosen.
+/// Addresses a sentence to these persons. Their names come first, before any text that an agent has chosen.
 fn addressed(persons: &[String], sentence: String) -> String {
     if persons.is_empty() { sentence } else { format!("for {}: {sentence}", persons.join(", ")) }
 }
 
-/// One line for a chat. Slack reads `<…>` as a link or a mention, and an agent chooses the name of a branch.
+/// One line for a chat. Escapes `&`, `<` and `>`, because Slack reads `<…>` as a link or a mention, and the sentence
+/// may contain text that an agent has chosen, such as the name of a branch.
 fn chat_text(sentence: &str, link: &str) -> String {
     let text = escape::value(&format!("redlatch: {sentence}: {link}"));
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")

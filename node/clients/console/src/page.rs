@@ -1,8 +1,10 @@
 //! The frame of every page, and the answers to its scripts.
 //!
-//! The frame has the navigation, the strip with the state of the organism, and the button that stops. `live.js` fetches
-//! the address in the strip again and again, and replaces each element of the page that has the id of one in the answer.
-//! The text that a person signs is never such an element.
+//! The frame has the navigation, the stop button, and the *strip*: a line that shows the state of the organism.
+//!
+//! The strip also carries the page's *live address*, which the script `live.js` polls. The answer is a set of HTML
+//! elements, and each replaces the page's element with the same id. The text that a person signs is never replaced in
+//! this way.
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
@@ -29,7 +31,7 @@ const ASSETS: [(&str, &str, &str); 7] = [
     ("enrol.js", "text/javascript", include_str!("assets/enrol.js")),
 ];
 
-/// The address that keeps only the strip current.
+/// The live address of a page in which only the strip changes.
 pub(super) const STRIP: &str = "/strip";
 const FAILED: &str = "This did not work";
 const NAVIGATION: [(&str, &str); 8] = [
@@ -43,7 +45,7 @@ const NAVIGATION: [(&str, &str); 8] = [
     ("Organism", "/organism"),
 ];
 
-/// A whole page with navigation. `live` is the address of its parts that change.
+/// A whole page with navigation. `live` is the page's live address, which returns the parts that change.
 pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Markup) -> Response {
     let view = context.live();
     let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
@@ -86,7 +88,7 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Mark
     document(context.token.as_deref(), title, frame).into_response()
 }
 
-/// The page, or else one that says why it failed. A person can stop there too.
+/// Returns the page, or an error page that says why it failed. The error page has the stop button too.
 pub(super) fn or_failure(context: &ConsoleContext, page: Result<Response, Failure>) -> Response {
     page.unwrap_or_else(|failure| {
         let body = html! { h1 { (FAILED) } (problem(&failure)) };
@@ -94,12 +96,13 @@ pub(super) fn or_failure(context: &ConsoleContext, page: Result<Response, Failur
     })
 }
 
-/// The parts of a page that change, with the strip. `live` is the address to ask next.
+/// The answer to a poll: the strip, and the `parts` of the page that change. `live` is the address to poll next.
 pub(super) fn update(context: &ConsoleContext, live: &str, parts: Markup) -> Response {
     let view = context.live();
     html! { (strip(&view, live)) (questions(context, &view)) (parts) }.into_response()
 }
 
+/// The number beside "Inbox": how many intents and missions wait for the person.
 fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
     let count = view.questions();
     html! { span #questions { @if count > 0 && !context.shows_only { (count) } } }
@@ -108,6 +111,7 @@ fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
 /// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.
 fn strip(view: &LiveView, live: &str) -> Markup {
     let problems = view.problems();
+    // The worst problem is listed first. Show all problems that have the same effect.
     let worst = problems.iter().filter(|it| it.effect == problems[0].effect);
     let worst = Vec::from_iter(worst.map(|it| it.text.as_str())).join("; ");
     let (tone, word, path, detail) = match view.condition() {
@@ -148,12 +152,12 @@ pub(super) fn bare_page(token: Option<&str>, title: &str, body: Markup) -> Respo
     document(token, title, frame).into_response()
 }
 
-/// The page for a refused request. `again` is a URL that may work from here.
-pub(super) fn refusal(failure: &Failure, again: Option<&str>) -> Response {
+/// The page for a refused request. `retry_url` is a link that may work when it is followed from this page.
+pub(super) fn refusal(failure: &Failure, retry_url: Option<&str>) -> Response {
     let body = html! {
         h1 { (FAILED) }
         (problem(failure))
-        @if let Some(url) = again {
+        @if let Some(url) = retry_url {
             p { "Did you follow a link from another site? " a href=(url) { "Continue to the page" } }
         } @else {
             p { a href="/" { "Back to the inbox" } }
@@ -267,7 +271,7 @@ fn organism(context: &ConsoleContext, view: &LiveView) -> Markup {
     }
 }
 
-/// Warns on each page if no key of a person works at this address.
+/// Warns on each page if the constitution does not list this address, so that no passkey works here.
 fn origin_warning(context: &ConsoleContext, view: &LiveView) -> Markup {
     let problem = unlisted_origin(view, &context.origin).filter(|_| !context.shows_only);
     html! {
@@ -281,12 +285,12 @@ fn origin_warning(context: &ConsoleContext, view: &LiveView) -> Markup {
 
 /// Why approving does not work at an address, and where it does. `None` if it works, or if no node has answered yet.
 pub(super) fn unlisted_origin(view: &LiveView, origin: &str) -> Option<String> {
-    let works = match view.origins.as_deref()? {
+    let where_it_works = match view.origins.as_deref()? {
         [] => "The constitution lists no address at all.".to_owned(),
         listed if listed.iter().any(|it| it == origin) => return None,
         listed => format!("It works at: {}.", listed.join(", ")),
     };
-    Some(format!("Approving will not work at {origin}, because the constitution does not list it. {works}"))
+    Some(format!("Approving will not work at {origin}, because the constitution does not list it. {where_it_works}"))
 }
 
 /// The HTTP status that fits a failure.
@@ -300,8 +304,8 @@ fn status(failure: &Failure) -> StatusCode {
     }
 }
 
-/// The stop button, with the scope and the reason that it needs. The script adds the page's own intent or mission to the
-/// scopes.
+/// The stop button, with a form for the stop's scope and reason. The script adds the page's own intent or mission to
+/// the choice of scopes.
 fn stop_button() -> Markup {
     html! {
         details #red {
@@ -327,15 +331,18 @@ fn stop_button() -> Markup {
     }
 }
 
-/// A link to a page that the shared page does not have. There it leads to the reader's own console, or else
-/// to the served one.
+/// A link to a detail page, such as that of an intent. The shared page has no detail pages, so its links lead to an
+/// origin that the constitution lists: the reader's own console on localhost, or else the served console. If neither
+/// is listed, the text appears without a link.
 pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
     let view = context.live();
     let mut listed = view.origins.iter().flatten().map(String::as_str);
-    let own = listed.clone().find(|it| it.starts_with("http://localhost:"));
-    let console = if context.shows_only { own.or_else(|| listed.find(|it| *it != WEBAUTHN_ORIGIN)) } else { Some("") };
+    let own_console = listed.clone().find(|it| it.starts_with("http://localhost:"));
+    // `WEBAUTHN_ORIGIN` is the origin of keys in files, and no console runs there.
+    let link_origin =
+        if context.shows_only { own_console.or_else(|| listed.find(|it| *it != WEBAUTHN_ORIGIN)) } else { Some("") };
     html! {
-        @match console {
+        @match link_origin {
             Some(origin) => a href={ (origin) (path) } { (text) },
             None => (text),
         }

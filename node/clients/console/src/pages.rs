@@ -1,5 +1,8 @@
-//! The pages. They only read: each change has its route in `decision`, `mark`, `mission_decision`, `queue`,
-//! `reopen` or `stop`.
+//! The routes of the console's pages. Most pages have two routes: one for the whole page, and one under `/live` for the
+//! parts that change, which the page's script polls.
+//!
+//! Pages only read. The routes that change something are in the crate's top-level modules `decision`, `mark`,
+//! `mission_decision`, `queue`, `reopen` and `stop`.
 
 mod actions;
 mod autonomy;
@@ -31,11 +34,13 @@ use crate::page::{STRIP, or_failure, page, update};
 use crate::request::Context;
 use crate::{ConsoleContext, Routes, change};
 
-/// A browser opens six connections to the console, for all its tabs. A stop needs one of them.
+/// Most slow requests that run at a time. A browser opens only six connections to the console, for all its tabs
+/// together, and one connection must stay free for a stop.
 const SLOW_REQUESTS_MAX: usize = 4;
-const PLACE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a further slow request waits for its turn before it fails.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pages that the shared page has too.
+/// The list pages. Every kind of console has them, including the shared page.
 pub(crate) fn lists() -> Routes {
     Router::new()
         .route(STRIP, get(async |State(context): Context| update(&context, STRIP, html! {})))
@@ -53,7 +58,7 @@ pub(crate) fn lists() -> Routes {
         .merge(list("Organism", "/organism", "/live/organism", organism::parts))
 }
 
-/// The pages that only a person's own console has.
+/// The pages of one intent or mission, with diffs, logs and receipts. The shared page does not have them.
 pub(crate) fn details(context: Arc<ConsoleContext>) -> Routes {
     let slow = change::routes()
         .route("/intents/{digest}", get(intent::show))
@@ -64,14 +69,15 @@ pub(crate) fn details(context: Arc<ConsoleContext>) -> Routes {
         .route("/live/missions/{id}", get(mission::live))
 }
 
-/// Lets only a few of these requests wait for other computers at a time.
+/// Lets at most `SLOW_REQUESTS_MAX` requests to these routes run at a time. The routes are slow because they wait for
+/// nodes or repositories.
 fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
-    let places = Arc::new(Semaphore::new(SLOW_REQUESTS_MAX));
+    let permits = Arc::new(Semaphore::new(SLOW_REQUESTS_MAX));
     routes.route_layer(middleware::from_fn(move |request: Request, next: Next| {
-        let places = Arc::clone(&places);
+        let permits = Arc::clone(&permits);
         let context = Arc::clone(&context);
         async move {
-            let Ok(_place) = world::timeout(PLACE_TIMEOUT, places.acquire()).await else {
+            let Ok(_permit) = world::timeout(PERMIT_TIMEOUT, permits.acquire()).await else {
                 let busy = Failure::new(ExitCode::Unavailable, "other pages are still loading")
                     .hint("load this one again in a moment");
                 return or_failure(&context, Err(busy));
@@ -81,7 +87,7 @@ fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
     }))
 }
 
-/// A page whose `parts` all stay current.
+/// The two routes of a simple list page: `path` returns the whole page, and `live` returns only its `parts`.
 fn list(title: &'static str, path: &str, live: &'static str, parts: fn(&ConsoleContext) -> Markup) -> Routes {
     let whole = move |State(context): Context| async move {
         context.wait_for_first_view().await;

@@ -1,4 +1,8 @@
-//! Which passkeys can sign on a page, and which one has signed.
+//! Finds which of a person's passkeys can sign on a page, and which passkey has signed. The routes that take a person's
+//! answer to an intent or a mission use this.
+//!
+//! A passkey is made for one *relying party* (a site, `rp_id`), and works only at the *origins* (web addresses) that
+//! the constitution lists for that site. A person may also have keys in files, which a browser cannot use.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +21,8 @@ pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&HumanKeyV1]) -> 
     signature_options(challenge, rp_id, keys.iter().map(|key| &*key.credential_id.0))
 }
 
-/// The passkeys among these keys of the person that work on a page of `origin`, and their relying party.
+/// Selects from the person's `keys` the passkeys that work on a page of `origin`. Returns their relying party, and the
+/// passkeys.
 ///
 /// # Errors
 /// [`Failure`] if there are none, with what to do instead.
@@ -31,9 +36,11 @@ pub(super) fn usable<'a>(
     if let Some(found) = of_origin(keys, constitution, origin) {
         return Ok(found);
     }
-    let is_limited =
+    // No key works here, so find the most helpful explanation. The person may have a passkey of this served console,
+    // which decides only daily work unless the root allows more.
+    let is_served_here =
         |key: &&HumanKeyV1| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
-    if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_limited) {
+    if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_served_here) {
         let text =
             format!("the root has not allowed a passkey of {origin} to decide more than landings, calls and missions");
         return Err(
@@ -41,10 +48,11 @@ pub(super) fn usable<'a>(
         );
     }
     let passkeys = keys.iter().filter(|key| is_passkey(key));
-    let places = passkeys.filter_map(|key| constitution.relying_party_of(key));
-    let places: BTreeSet<&str> = places.flat_map(|(_, origins)| origins.iter().map(|it| it.as_str())).collect();
+    let relying_parties = passkeys.filter_map(|key| constitution.relying_party_of(key));
+    let working_origins: BTreeSet<&str> =
+        relying_parties.flat_map(|(_, origins)| origins.iter().map(|it| it.as_str())).collect();
     let refused = |text: String| Failure::new(ExitCode::Refused, text);
-    Err(match (keys.is_empty(), places.is_empty()) {
+    Err(match (keys.is_empty(), working_origins.is_empty()) {
         (true, _) => refused(format!("{name} has no key that may decide this")).hint(
             "create a passkey with redlatch console enrol, then enrol its record with redlatch propose key enrol",
         ),
@@ -52,7 +60,7 @@ pub(super) fn usable<'a>(
             .hint("use redlatch approve or redlatch decline, or create a passkey with redlatch console enrol"),
         (false, false) => refused(format!("the passkeys of {name} do not work at {origin}")).hint(format!(
             "they work at {}; or create one for this address with redlatch console enrol",
-            Vec::from_iter(places).join(", ")
+            Vec::from_iter(working_origins).join(", ")
         )),
     })
 }
@@ -60,7 +68,7 @@ pub(super) fn usable<'a>(
 /// The key that has signed.
 ///
 /// # Errors
-/// [`Failure`] if it is none of these keys of the person.
+/// [`Failure`] if the signing key is not among `keys`.
 pub(super) fn signer<'a>(
     person: &Person<'_>,
     keys: &[&'a HumanKeyV1],
@@ -78,7 +86,8 @@ fn is_passkey(key: &HumanKeyV1) -> bool {
     key.attestation_class != AttestationClass::Software
 }
 
-/// The passkeys that work at this origin. A browser signs for one relying party at a time, so all have the same one.
+/// The relying party of the first passkey that works at this origin, and all working passkeys of that party. A browser
+/// signs for only one relying party at a time. `None` if no passkey works here.
 fn of_origin<'a>(
     keys: &[&'a HumanKeyV1],
     constitution: &'a ConstitutionV1,
@@ -89,7 +98,7 @@ fn of_origin<'a>(
     Some((rp_id, keys.iter().copied().filter(is_of_party).collect()))
 }
 
-/// The relying party of a passkey that works at this origin.
+/// The key's relying party. `None` unless the key is a passkey that works at this origin.
 pub(super) fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin: &str) -> Option<&'a str> {
     let (rp_id, origins) = constitution.relying_party_of(key)?;
     let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);

@@ -1,8 +1,10 @@
 //! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both.
 //!
-//! The page names the grounds or grants that it has shown. So a proposal never covers a stop that came later.
+//! The forms on the stops page post to these routes. A form lists the grounds (the numbers of the stops) or the grants
+//! that the page has shown. So a proposal never covers a stop that came later.
 //!
-//! A proposer never approves. If too few other persons exist, an operator must propose, and the served console is one.
+//! A proposer may not approve their own proposal. If too few other persons could approve, an operator must propose
+//! instead. The served console connects as an operator, so in that case it proposes in its own name.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +29,8 @@ use crate::page::{json_answer, read_json};
 use crate::request::{Context, complete};
 use crate::{ConsoleContext, Routes};
 
-/// The way back for grants that were restored here. The intent has its digest.
+/// The rollback plan of every restoration of grants that the console proposes. The intent carries the digest of this
+/// text.
 pub(crate) const ROLLBACK_PLAN: &str = "Stop the agent. The reset lowers its grants to A0.";
 
 /// What a form sends.
@@ -51,7 +54,8 @@ pub(crate) fn routes() -> Routes {
         )
 }
 
-/// A repeat finds the proposal that waits already.
+/// Proposes the payload that the form describes, and answers with the address of the intent's page. If the same
+/// proposal is already waiting, answers with that proposal and makes no second one.
 fn propose(
     context: &ConsoleContext,
     body: &[u8],
@@ -64,6 +68,7 @@ fn propose(
         let payload = payload(&form, &rules)?;
         let view = context.live();
         if may_propose_as_operator(context, &rules) && other_approvers(&view, &rules, payload.class()).is_none() {
+            // Sign with the console's own operator key, and not with the person's key.
             client = context.common.current_client("approver").await?;
         }
         let intent = propose_once(&client, payload).await?;
@@ -71,7 +76,8 @@ fn propose(
     }))
 }
 
-/// Only the served console is an operator. It proposes only for a person with the organism's scope.
+/// Whether the console may propose in its own name. Only the served console is an operator, and it proposes only for a
+/// person who has the scope `organism`.
 pub(crate) fn may_propose_as_operator(context: &ConsoleContext, rules: &InForce) -> bool {
     let view = context.live();
     context.visitor.is_some() && view.person.as_ref().is_some_and(|it| rules.answers_in(it, ORGANISM_REALM))
@@ -97,7 +103,8 @@ fn usage(text: impl Into<String>) -> Failure {
 }
 
 impl Form {
-    /// Those of `offered` that the person has chosen. All must still be there.
+    /// The items of `offered` that the person has chosen. Fails if nothing is chosen, or if a chosen item is not
+    /// offered any more.
     fn select<T>(&self, offered: impl Iterator<Item = T>, id: impl Fn(&T) -> String) -> Result<Vec<T>, Failure> {
         let found = Vec::from_iter(offered.filter(|it| self.chosen.contains(&id(it))));
         match self.chosen.len() {
@@ -129,7 +136,8 @@ pub(crate) fn lowered(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
     })
 }
 
-/// The data that justify the restoration are the reset, because approvers can read its cause in the journal.
+/// The payload that restores the chosen grants. A restoration must give the digest of the data that justify it. This
+/// uses the reset's intent, because approvers can read the reset's cause in the journal.
 fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<ActionPayload, Failure> {
     let mut grants = form.select(lowered(rules), |it| it.grant_id.to_string())?;
     grants.sort_by_key(|it| it.grant_id);
@@ -138,8 +146,10 @@ fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<Acti
     Ok(ActionPayload::GrantChange(Box::new(GrantPayload::Restore(restoration))))
 }
 
+/// The intent of the latest reset.
+///
 /// # Errors
-/// [`Failure`] until the history has the end of every stop.
+/// [`Failure`] until the index of the history has caught up, and has a reset for every stop.
 pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failure> {
     let history = context.history.read();
     // A stop without a reset counts as the latest, so the call fails while one is in force.

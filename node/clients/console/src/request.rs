@@ -1,4 +1,5 @@
-//! What all routes share: the values in an address, and the thread on which a request runs.
+//! Helpers for all routes: reading and building the query of an address (a URL), and running a request's work on a
+//! thread that may block.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -15,12 +16,13 @@ use tokio::task::block_in_place;
 
 use crate::ConsoleContext;
 
-/// How long a request may go on after the console was told to stop. Less than the server waits for it.
+/// How long a request may go on after the console was told to shut down. This is shorter than the time for which the
+/// server waits for running requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) type Context = State<Arc<ConsoleContext>>;
 
-/// The values after the question mark of an address. Empty ones are left out.
+/// The values after the question mark of an address. Reading an address leaves out empty values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Query(BTreeMap<String, String>);
 
@@ -30,6 +32,8 @@ impl Query {
         Query(pairs.into_owned().filter(|(_, value)| !value.is_empty()).collect())
     }
 
+    /// Parses the value with this name. `None` if the query lacks it.
+    ///
     /// # Errors
     /// [`Failure`] if the value does not have this type.
     pub(crate) fn get<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
@@ -54,7 +58,7 @@ impl Query {
     }
 }
 
-/// Reads a part of an address.
+/// Parses a part of an address. `name` names that part in the error message.
 ///
 /// # Errors
 /// [`Failure`] if the text does not have this type.
@@ -67,8 +71,10 @@ pub(crate) fn invalid(name: &str) -> Failure {
         .hint("follow a link on a page of the console")
 }
 
-/// Completes the work of one request on this thread. Some of it waits for git, which blocks the thread. The work ends
-/// soon after the console was told to stop, because the process waits for this thread.
+/// Runs the work of one request to its end, and lets it block this thread, as some calls of git do.
+///
+/// The process cannot exit while this thread is busy. So `STOP_TIMEOUT` after Ctrl-C or SIGTERM, the work is dropped
+/// and the request fails.
 pub(crate) fn complete<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let stopped = async {
         world::stop_signal().await;

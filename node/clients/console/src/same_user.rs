@@ -1,4 +1,5 @@
-//! Accepts connections only from the user who runs the console, and from root.
+//! The listener of a person's own console. It accepts connections only from the operating system's user who runs the
+//! console, and from root.
 //!
 //! ```text
 //!   connection ─▶ which user has the other end? ─▶ same user or root: served
@@ -6,7 +7,7 @@
 //! ```
 //!
 //! Browsers send a cookie to every port of `localhost`. So another user who serves a page there could receive the
-//! console's cookie, but cannot use it.
+//! console's cookie. This listener keeps that user from using the cookie.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,7 +30,8 @@ impl SameUserListener {
         SameUserListener { tcp, has_warned: false }
     }
 
-    /// Says once in the terminal that connections are refused. Another user could cause any number of them.
+    /// Warns in the terminal about the first refused connection only, because another user could cause any number of
+    /// them.
     fn warn(&mut self, user: Option<u32>) {
         if self.has_warned {
             return;
@@ -51,7 +53,7 @@ impl Listener for SameUserListener {
         loop {
             let (stream, peer) = Listener::accept(&mut self.tcp).await;
             let user = match stream.local_addr() {
-                Ok(own) => platform::peer_user(peer, own).await,
+                Ok(local) => platform::peer_user(peer, local).await,
                 Err(_) => None,
             };
             if user.is_some_and(|it| is_trusted(it, geteuid().as_raw())) {

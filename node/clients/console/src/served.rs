@@ -1,12 +1,13 @@
-//! `redlatch console serve`: one console for a team, over TLS at a real name, so that persons need only a phone.
+//! `redlatch console serve`: one console for a team, over TLS at a real domain name, so that persons need only a phone.
 //!
 //! ```text
 //!   phone ══ TLS ══▶ public: host, origin, rate ─┬─▶ invitations, scripts, login
 //!                                                └─▶ session ─▶ the pages of one person
 //! ```
 //!
-//! The console connects as a client of its own. It signs a person's commands with that person's client key, so the
-//! journal and the sentinel know who acts. That key approves nothing: each approval needs the passkey again.
+//! The console connects to the nodes under its own identity. It also stores a client key for each person, and signs the
+//! person's commands with that key, so the journal and the sentinel know who acts. The client key approves nothing:
+//! each approval needs the person's passkey.
 
 mod login;
 mod public;
@@ -34,9 +35,9 @@ use crate::notify::{self, NotifySettings};
 use crate::visitor::Visitor;
 use crate::{ConsoleContext, announce, join, listen, live, origin, own_routes, page, repository, warn_unlisted_origin};
 
-/// How long one request may take, with its handshake and its answer. The pages wait as long.
+/// How long one request may take, with its handshake and its answer. The pages' scripts wait for the same time.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(90);
-/// With this many open connections, each new one closes an old one.
+/// With this many open connections, each new connection closes an old connection.
 const OPEN_CONNECTIONS_MAX: usize = 200;
 
 /// Options of `redlatch console serve`.
@@ -67,10 +68,12 @@ impl ServedConsole {
             Failure::new(ExitCode::Usage, "the served console never starts without TLS")
                 .hint("pass --tls-certificate and --tls-key")
         })?;
+        // Report wrong options of the webhook before the server starts.
         self.notify.webhook()?;
         self.notify.origin = self.origin.clone();
         let listener = listen(self.listen, "--listen").await?;
-        // The first persons make their passkeys before the founding writes the configuration.
+        // The first persons make their passkeys before the founding writes the configuration. So if that file is
+        // missing, the console starts anyway, and serves only invitations.
         let is_founded = common.config.as_ref().is_none_or(|it| it.try_exists().unwrap_or(true));
         let start = || ConsoleContext::start(common, self.origin.clone(), None, self.repositories.clone());
         let started = is_founded.then(start).transpose()?;
@@ -129,7 +132,8 @@ fn not_founded() -> Router {
     })
 }
 
-/// Each session has routes of its own, so no person gets another person's open question.
+/// The console's pages behind the login. Each session gets routes of its own, because the routes store the challenges
+/// that wait for a signature, and no person may get another person's challenge.
 fn behind_login(context: &Arc<ConsoleContext>, folder: PathBuf) -> Router {
     let shared = Arc::clone(context);
     login::routes(Arc::clone(context), move |person, token| {

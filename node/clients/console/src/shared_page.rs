@@ -1,7 +1,7 @@
-//! `redlatch console watch`: the lists of the console, for a whole company.
+//! `redlatch console watch`: the *shared page*, which shows the console's lists to a whole company.
 //!
-//! Its server could show people one text and let them sign another. So it has no route for a question, an answer, a
-//! proposal or a RED. It also serves no code, no log and no receipt.
+//! A shared server could show people one text and let them sign another. So the page has no route on which a person
+//! could sign an answer, make a proposal or raise a RED. It also serves no code, no log and no receipt.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -52,7 +52,7 @@ impl SharedPage {
     pub(crate) async fn run(mut self, common: &Common) -> Done {
         // Report wrong options of the webhook before the server starts.
         self.notify.webhook()?;
-        // The links in messages lead to the reader's own console, because the shared page has no page of an intent.
+        // The links in messages lead to the reader's own console, because the shared page cannot show a single intent.
         self.notify.origin = OWN_CONSOLE.to_owned();
         let tls = self.tls.acceptor()?;
         if tls.is_some() && !self.origin.starts_with("https://") {
@@ -71,10 +71,10 @@ impl SharedPage {
         }
         let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
         let (context, views) = ConsoleContext::start(common, self.origin.clone(), None, Vec::new())?;
-        let login = self
+        let login_hint = self
             .token_file
             .map(|it| format!("; log in with any name, and the token in {} as the password", it.display()));
-        announce(common, self.origin, &format!("this page only shows{}", login.unwrap_or_default()))?;
+        announce(common, self.origin, &format!("this page only shows{}", login_hint.unwrap_or_default()))?;
         let notifying = notify::run(self.notify, views.subscribe());
         let routes = guard::protect(routes(context), guard);
         let accepting = serving::accept(listener, tls, CONNECTION_LIFETIME, move |mut request, peer| {

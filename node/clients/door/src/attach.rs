@@ -1,4 +1,9 @@
 //! `redlatch attach`: adds the MCP server, an instruction and the hook to the files of a project, or removes them.
+//!
+//! These files configure a *host*: the program that runs an agent, such as Claude Code. The *instruction* tells the
+//! agent to use redlatch's tools. The optional *hook* makes the host ask `redlatch hook` before each tool call.
+//!
+//! The command first computes all edits in memory, and then writes the files.
 
 mod edit;
 
@@ -46,7 +51,7 @@ impl Attach {
         (!self.undo).then(|| self.host.layout().name)
     }
 
-    /// Edits the files of the project in the current folder. If one cannot be edited, none changes.
+    /// Edits the files of the project in the current folder. If any file cannot be edited, no file changes.
     ///
     /// # Errors
     /// [`Failure`] that names the file, or if the configuration is not an agent's.
@@ -77,7 +82,8 @@ impl Attach {
         Ok(0)
     }
 
-    /// The hook names paths of this machine. In any other clone it would block every call.
+    /// Lists the file with the hook in git's `info/exclude`, or removes that entry if there is no hook. Warns if git
+    /// already tracks the file. The hook names paths of this machine, so in any other clone it would block every call.
     fn keep_hook_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
         let git = Git::in_folder(&edits.root);
         let hooks = self.host.layout().hooks;
@@ -99,38 +105,42 @@ impl Attach {
         })
     }
 
-    /// `command` starts the tool as the agent. Without it, the edits remove everything.
+    /// Computes the edits of the host's files. `command` is the command line that starts `redlatch` as the agent. If it
+    /// is `None`, the edits remove what `attach` has added.
     fn plan(&self, edits: &mut Edits, command: Option<&[String]>) -> Result<(), Failure> {
         let host = self.host;
         let layout = self.host.layout();
         edits.change(layout.servers, |text| edit::server(host, text, command))?;
-        // An installed hook follows the new command.
+        // Update or remove a hook that is already installed, even without `--hook`.
         if self.hook || edit::has_hook(host, &edits.read(layout.hooks)?.1) {
             edits.change(layout.hooks, |text| edit::hook(host, text, command))?;
         }
-        // Hosts can share one file of instructions, also through a link.
-        let own = edits.real_path(layout.instructions)?;
+        // Hosts can share one file of instructions, also through a link. So keep the instruction as long as any
+        // attached host reads this file.
+        let instructions_path = edits.real_path(layout.instructions)?;
         let is_needed = Host::value_variants().iter().any(|other| {
             let is_attached = edits.read(other.layout().servers).is_ok_and(|(_, text)| edit::has_server(*other, &text));
-            is_attached && edits.real_path(other.layout().instructions).is_ok_and(|it| it == own)
+            is_attached && edits.real_path(other.layout().instructions).is_ok_and(|it| it == instructions_path)
         });
         edits.change(layout.instructions, |text| edit::instruction(text, is_needed))
     }
 }
 
-/// The program and its global options. Hosts start it in other folders, and without this shell's variables.
+/// The command line with which a host starts `redlatch`: the program and its global options. The configuration is given
+/// as an absolute path, because hosts start the program in other folders, and without this shell's variables.
 async fn command(common: &Common) -> Result<Vec<String>, Failure> {
     let common = context::absolute(common)?;
     let client = common.client("agent")?.with_deadline(IDENTITY_TIMEOUT);
+    // Refuse a key that is not an agent's, but go on if the nodes are unavailable.
     match context::check_agent(&client).await {
         Err(failure) if failure.code != ExitCode::Unavailable => return Err(failure),
         _ => {}
     }
-    let own = std::env::current_exe().and_then(|it| it.canonicalize());
-    let own = own.map_err(FileError::io("find", Path::new("redlatch")))?;
+    let this_program = std::env::current_exe().and_then(|it| it.canonicalize());
+    let this_program = this_program.map_err(FileError::io("find", Path::new("redlatch")))?;
     let folders = environment::variable("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&folders).find_map(|it| it.join("redlatch").canonicalize().ok());
-    let program = if found.as_ref() == Some(&own) { PathBuf::from("redlatch") } else { own };
+    let on_path = std::env::split_paths(&folders).find_map(|it| it.join("redlatch").canonicalize().ok());
+    let program = if on_path.as_ref() == Some(&this_program) { PathBuf::from("redlatch") } else { this_program };
     let mut words = vec![program];
     match (common.config, common.dir) {
         (Some(file), _) => words.extend(["--config".into(), file]),
@@ -149,7 +159,8 @@ async fn command(common: &Common) -> Result<Vec<String>, Failure> {
 }
 
 impl Edits {
-    /// Follows links, but not out of the project: a cloned repository must not choose which files are written.
+    /// The path of the file `name`, with symbolic links resolved. Refuses a link that leads out of the project or into
+    /// `.git`, because a cloned repository must not choose which files are written.
     fn real_path(&self, name: &str) -> Result<PathBuf, Failure> {
         let mut path = self.root.clone();
         for part in Path::new(name) {
@@ -179,6 +190,7 @@ impl Edits {
         Ok((path, text))
     }
 
+    /// Applies `edit` to the text of a file, in memory only.
     fn change(&mut self, name: &str, edit: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Failure> {
         let (path, text) = self.read(name)?;
         let edited = edit::as_saved(&text, edit).map_err(|why| {
@@ -190,7 +202,7 @@ impl Edits {
         Ok(())
     }
 
-    /// Returns the names of the changed files. Removes a file that has nothing else in it.
+    /// Writes the changed files, and returns their names. Deletes a file that the edits have left empty.
     fn write(&self) -> Result<Vec<String>, Failure> {
         let mut changed = Vec::new();
         for (path, (_, text)) in self.files.iter().filter(|(_, (old, new))| old != new) {

@@ -1,4 +1,8 @@
 //! The one list of operations. MCP tools, REST routes, OpenAPI and docs/reference/tools.md are made from it.
+//!
+//! An *operation* is one thing that an agent can ask for, such as `land`. The MCP and REST servers both run it through
+//! `Operation::call`, which checks the arguments, limits the time, and tells the agent about stops. In this file, an
+//! `Effect` is the kind of side effect that an operation has, and a *host* is the program that runs the agent.
 
 #[cfg(test)]
 mod tests;
@@ -22,11 +26,11 @@ use crate::operations::{self, brain, call, inspect, landing, mission};
 use crate::reply::{Arguments, Next, Reply, State};
 use crate::words::{Key, usage};
 
-/// Every call has an answer after this time. Hosts end calls after 60 seconds, some after 30.
+/// Every call is answered within this time. Most hosts give up on a call after 60 seconds, and some after 30.
 const ANSWER_TIME: Duration = Duration::from_secs(24);
 /// How long the nodes may take to say whose key this is.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Failures that a stop can cause.
+/// The codes of the failures that a stop can cause.
 const CODES_OF_STOPS: [&str; 5] = ["red_latched", "frozen", "sentinel_required", "epoch_fenced", "refused"];
 
 /// What an operation does besides answering.
@@ -59,13 +63,15 @@ impl Effect {
         }
     }
 
-    /// Whether the operation has the argument `key`.
+    /// Whether the operation has the argument `key`. A repeated call with the same key has no second effect.
     pub(crate) fn has_key(self) -> bool {
         matches!(self, Effect::Records | Effect::Proposes | Effect::Calls)
     }
 }
 
+/// The work of one call.
 type Running = BoxFuture<'static, Reply<Value>>;
+/// Parses the arguments of a call, and returns its work. Fails if the arguments are invalid.
 type Start = dyn Fn(Arc<Door>, Arguments) -> Result<Running, Failure> + Send + Sync;
 
 pub(crate) struct Operation {
@@ -217,7 +223,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Operation> {
     CATALOG.iter().find(|it| it.name == name)
 }
 
-/// A schema without references, because many hosts do not follow them.
+/// The JSON Schema of a type. It has no references, because many hosts do not follow them.
 fn schema_of<T: JsonSchema>() -> Arguments {
     let settings = SchemaSettings::draft2020_12().with(|it| {
         it.inline_subschemas = true;
@@ -225,7 +231,7 @@ fn schema_of<T: JsonSchema>() -> Arguments {
     });
     // Hosts warn about formats that they do not know, such as `uint16`.
     let without_formats = RecursiveTransform(|it: &mut Schema| {
-        // Without its format, only a maximum says which numbers the type refuses.
+        // The format `uint32` implies an upper limit, so state that limit as a maximum instead.
         if it.remove("format").is_some_and(|format| format == "uint32") && it.get("maximum").is_none() {
             it.insert("maximum".to_owned(), u32::MAX.into());
         }
@@ -248,7 +254,8 @@ fn allow_null(input: &mut Arguments) {
     }
 }
 
-/// JSON Schema counts `2.0` as an integer, and some hosts write numbers so.
+/// Turns a number such as `2.0` into `2`. JSON Schema counts `2.0` as an integer, and some hosts write integers that
+/// way.
 fn as_integer_if_whole(value: &mut Value) {
     if let Some(whole) = value.as_f64().and_then(|it| it.to_string().parse::<u32>().ok()) {
         *value = whole.into();
@@ -277,7 +284,7 @@ impl Operation {
             }))
         };
         let mut input = schema_of::<I>();
-        // The operation has its own text.
+        // Drop the description of the arguments' type, because `about` describes the operation.
         input.remove("description");
         // Some hosts refuse an object without this member.
         input.entry("properties").or_insert(Value::Object(Arguments::new()));
@@ -285,7 +292,8 @@ impl Operation {
         Operation { name, about, effect, input, output: schema_of::<Reply<D>>(), start: Box::new(start) }
     }
 
-    /// Answers within [`ANSWER_TIME`]. The work goes on after that time, and after the caller has left.
+    /// Runs the operation, and answers within [`ANSWER_TIME`]. Unfinished work goes on in the background, even if the
+    /// caller has disconnected.
     ///
     /// # Errors
     /// [`Failure`] if the arguments do not fit the schema.
@@ -294,13 +302,15 @@ impl Operation {
         door: &Arc<Door>,
         mut arguments: Arguments,
     ) -> Result<Reply<Value>, Failure> {
-        // A known argument that is `null` counts as absent.
+        // Treat a known argument that is `null` as absent. Keep unknown arguments, so that parsing still sees them.
         arguments.retain(|name, it| !it.is_null() || self.input["properties"].get(name).is_none());
+        // Generate a missing key here, so that the advice to repeat an interrupted call includes the same key.
         if matches!(self.effect, Effect::Records | Effect::Calls) && !arguments.contains_key("key") {
             arguments.insert("key".to_owned(), Key::generate().0.into());
         }
         arguments.values_mut().for_each(as_integer_if_whole);
         let running = (self.start)(Arc::clone(door), arguments.clone())?;
+        // Publish what the agent is doing. `wait` keeps the activity that it waits for.
         if self.effect != Effect::Continues {
             let object = ["mission", "ref", "action"].iter().find_map(|it| arguments.get(*it)?.as_str());
             door.activity.send_replace(format!("{} {}", self.name, object.unwrap_or_default()).trim_end().to_owned());
@@ -312,7 +322,7 @@ impl Operation {
         };
         if reply.is_interrupted() && reply.next.tool.is_none() {
             reply.next = match self.effect {
-                // HEAD may be another commit by then.
+                // Do not offer the same arguments for a landing, because HEAD may be another commit by then.
                 Effect::Proposes => {
                     Next::say("Repeat the call in a minute, with the id of the same commit as `commit`.")
                 }
@@ -326,10 +336,13 @@ impl Operation {
         Ok(reply)
     }
 
+    /// Checks that the key is an agent's, and then does the work. If a stop may explain the result, adds that to the
+    /// reply.
+    /// Some operations run even while the nodes are unavailable, and so without the check.
     async fn run(&self, door: Arc<Door>, running: Running) -> Reply<Value> {
         let works_without_nodes = match self.effect {
             Effect::Reads | Effect::Asks => true,
-            // Without a service, a write changes only the caller's clone.
+            // If no brain service is configured, a write to the brain changes only the caller's clone.
             Effect::Stores => door.client.config().brain.is_empty(),
             _ => false,
         };

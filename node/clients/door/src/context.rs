@@ -1,4 +1,7 @@
-//! What all calls of one server share: the agent's client, and its presence.
+//! The `Door`: what all calls of one MCP or REST server share, above all the agent's client.
+//!
+//! The door also keeps up the agent's *presence*. While the server runs, it regularly announces itself and its latest
+//! activity to the nodes, so that the organism's manifest lists the agent as connected.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -22,7 +25,8 @@ use crate::words::usage;
 
 /// How long the nodes may delay the start or the end of a server.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
-/// A node forgets a connection after three of these.
+/// Longest pause between two announcements. A node forgets a connection after three such intervals without an
+/// announcement.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest pause between two announcements.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
@@ -43,24 +47,28 @@ pub(crate) struct DoorOptions {
 /// One server's connection to the organism. The current folder is the agent's clone.
 pub(crate) struct Door {
     pub(crate) client: Client,
-    /// How long a call waits for others.
+    /// How long a call waits for others, such as runners or persons, before it answers `waiting`.
     pub(crate) wait: Duration,
+    /// One permit for each landing that the server may work on at the same time.
     pub(crate) landings: Arc<Semaphore>,
-    /// What the manifest shows about this connection.
+    /// The agent's latest activity, such as `land main`. The organism's manifest shows it.
     pub(crate) activity: watch::Sender<String>,
-    /// The cases so far, so that only the first count reads the whole journal.
+    /// The cases of track records that were counted so far, so that only the first count reads the whole journal.
     pub(crate) ledger: Mutex<Ledger>,
     /// The global options, with absolute paths. The brain gets them too.
     pub(crate) options: Common,
     pub(crate) questions: Questions,
+    /// The protocol by which the agent reaches this server.
     ingress: Ingress,
+    /// A random id that identifies this server in its announcements.
     instance: Digest,
     /// Whether the nodes have said that the key is an agent's.
     is_agent: AtomicBool,
 }
 
 impl Door {
-    /// Opens the door also while the nodes are down, so that the agent can ask what is wrong.
+    /// Creates the door, and refuses a key that is not an agent's. Succeeds even while the nodes are down, so that the
+    /// agent can ask what is wrong.
     pub(crate) async fn open(options: &DoorOptions, common: &Common, ingress: Ingress) -> Result<Arc<Door>, Failure> {
         let common = absolute(common)?;
         let client =
@@ -88,7 +96,7 @@ impl Door {
         }
     }
 
-    /// Refuses the key of a person, an operator, a runner or a gate.
+    /// Refuses the key of a person, an operator, a runner or a gate. After the first success, asks no node.
     pub(crate) async fn check_agent(&self, timeout: Duration) -> Result<(), Failure> {
         if !self.is_agent.load(Ordering::Relaxed) {
             check_agent(&self.client.with_deadline(timeout)).await?;
@@ -103,6 +111,7 @@ impl Door {
             ended = server => ended,
             never = self.announce() => match never {},
         };
+        // `None` tells the nodes that this connection has ended.
         let _ = world::timeout(START_TIMEOUT, self.client.announce(self.instance, self.ingress, None)).await;
         ended
     }
@@ -118,7 +127,8 @@ impl Door {
     }
 }
 
-/// Other commands find the organism of the current clone, so a user expects that of a server too.
+/// The failure for a server that was given no configuration. Other commands find the organism of the current clone, so
+/// the message explains why a server does not.
 fn no_configuration() -> Failure {
     usage("no configuration: this server takes none from the current folder, because others may control that folder")
         .hint("run redlatch attach claude (or codex, cursor, gemini), or pass --dir DIR or --config PATH")
@@ -137,16 +147,17 @@ pub(crate) async fn check_agent(client: &Client) -> Result<(), Failure> {
     Err(usage(text).hint("pass the agent's configuration with --config, or --as agent"))
 }
 
-/// The same options with paths that hold in any folder. Includes the file that the environment names.
+/// The same options with absolute paths, so that they work in any folder. Without `--config` and `--dir`, takes the
+/// configuration file from the environment variable.
 pub(crate) fn absolute(common: &Common) -> Result<Common, Failure> {
-    let of_variable = redlatch_client::environment::variable(redlatch_base::config::ENV_FILE);
-    let of_variable = of_variable.filter(|_| common.dir.is_none()).map(PathBuf::from);
+    let from_environment = redlatch_client::environment::variable(redlatch_base::config::ENV_FILE);
+    let from_environment = from_environment.filter(|_| common.dir.is_none()).map(PathBuf::from);
     let absolute = |path: Option<PathBuf>| {
         let found = path.map(|it| std::path::absolute(&it).map_err(FileError::io("find", &it)));
         found.transpose()
     };
     Ok(Common {
-        config: absolute(common.config.clone().or(of_variable))?,
+        config: absolute(common.config.clone().or(from_environment))?,
         dir: absolute(common.dir.clone())?.map(|it| it.canonicalize().unwrap_or(it)),
         ..common.clone()
     })

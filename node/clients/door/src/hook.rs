@@ -1,4 +1,8 @@
-//! `redlatch hook`: a host asks it before each tool call of its agent. It guides the agent, and is no security boundary.
+//! `redlatch hook`: a *host* (the program that runs an agent) runs this command before each tool call of its agent,
+//! with a JSON description of the call on standard input.
+//!
+//! The hook blocks the call if a stop covers the agent or may soon cover it, or if the call would push to a protected
+//! branch. The hook only guides the agent, and is not a security boundary.
 
 mod shell;
 
@@ -22,7 +26,8 @@ use shell::TooDeep;
 
 /// The only exit code that blocks a call in every host.
 const BLOCK: u8 = 2;
-/// A call is described with all its arguments, such as the content of a file.
+/// Most bytes of a call's description. The limit is high, because the description has all the call's arguments, such as
+/// the content of a file.
 const CALL_BYTES_MAX: usize = 16 << 20;
 
 /// Options of `redlatch hook`.
@@ -39,12 +44,13 @@ impl Hook {
     /// Judges the call on standard input. Every failure blocks it.
     ///
     /// # Errors
-    /// None, because only the exit code 2 blocks.
+    /// Never returns an error. A failure must block the call, and only exit code 2 does that.
     pub async fn run(&self, common: &Common) -> Done {
         let limit = Duration::from_secs(self.within);
         let common = common.clone();
         let judged = world::timeout(limit, world::spawn(async move { objection(&common, limit).await })).await;
         let unknown = |why: &str| Some(format!("Whether a stop covers you is unknown: {why}. Tell your user."));
+        // The layers are, from the outside: the timeout, the task, and the result of `objection`.
         let objection = match judged {
             Ok(Ok(Ok(objection))) => objection,
             Ok(Ok(Err(failure))) => unknown(&escape::line(&failure.text)),
@@ -65,8 +71,9 @@ impl Hook {
     }
 }
 
+/// Reads the call from standard input. Returns the reason to block it, or `None` if the call may run.
 async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, Failure> {
-    // JSON has no zero byte, so this is the whole input.
+    // Split the input at zero bytes. JSON has no zero byte, so the first part is the whole input.
     let call = input::parts(0, CALL_BYTES_MAX).recv().await.and_then(Result::ok);
     let call = call.ok_or_else(|| usage("the host's description of the call is missing or too long"))?;
     let call: Value = json::read(call.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&call))
@@ -87,9 +94,9 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
     }
     let (signer, rules) = client.for_call().await?.signer().await?;
     let folder = Path::new(call["cwd"].as_str().filter(|it| !it.is_empty()).unwrap_or("."));
-    let current = Git::in_folder(folder).line(&["branch", "--show-current"]).unwrap_or_default();
+    let current_branch = Git::in_folder(folder).line(&["branch", "--show-current"]).unwrap_or_default();
     let is_protected = |branch: &String| {
-        let reference = git::full_ref(if branch == "HEAD" { &current } else { branch });
+        let reference = git::full_ref(if branch == "HEAD" { &current_branch } else { branch });
         rules
             .repositories_among(&signer.subject.scopes)
             .iter()
@@ -99,7 +106,8 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
     Ok(pushed.iter().any(is_protected).then(|| advice.to_owned()))
 }
 
-/// The shell command of a call. Empty if the call has none.
+/// The shell command of a call, or an empty string if the call has no command. Hosts send the command as a string or as
+/// a list of words. The words of a list are quoted and joined, unless the list has only one.
 fn command_of(call: &Value) -> String {
     match call["tool_input"].get("command").filter(|it| !it.is_null()).unwrap_or(&call["command"]) {
         Value::Array(words) => match Vec::from_iter(words.iter().filter_map(Value::as_str)).as_slice() {
@@ -110,7 +118,7 @@ fn command_of(call: &Value) -> String {
     }
 }
 
-/// The branches that the plain pushes in a shell command would move in `origin`. `HEAD` stands for the current one.
+/// The branches that the plain pushes in a shell command would move in `origin`. `HEAD` stands for the current branch.
 fn pushed_branches(command: &str) -> Result<Vec<String>, TooDeep> {
     let commands = shell::git_commands(command, 0)?;
     let mut branches = Vec::new();

@@ -1,8 +1,10 @@
-//! The hosts of agents, and the files in which a project configures them.
+//! The hosts of agents, and the files in which a project configures them. A *host* here is the program that runs an
+//! agent, such as Claude Code, and not a machine.
 
 use clap::ValueEnum;
 
-/// What an agent must know before its first call. Some lists lack `actions` and `north`.
+/// What an agent must know before its first call. The text mentions `actions` and `north` only conditionally, because
+/// the short list of `mcp --few-tools` may lack these tools.
 pub(crate) const INSTRUCTION: &str = "\
 redlatch guards this repository. To get a commit on a protected branch, call redlatch's tool `land`, and not `git push`.
 Begin with the tool `status`. If the tool `north` is listed, ask it where to start a task, before you search files.
@@ -25,10 +27,13 @@ pub(crate) enum Host {
 /// Where a host reads its settings, below the project's root.
 pub(crate) struct Layout {
     pub(crate) name: &'static str,
+    /// The file that lists the MCP servers.
     pub(crate) servers: &'static str,
+    /// The file with the instructions for the agent.
     pub(crate) instructions: &'static str,
+    /// The file that lists the hooks.
     pub(crate) hooks: &'static str,
-    /// The events before a tool call.
+    /// The host's names for the hook events that come before a tool call.
     pub(crate) events: &'static [&'static str],
 }
 

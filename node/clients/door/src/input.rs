@@ -1,4 +1,5 @@
-//! Reads standard input on a thread that does not keep the process alive.
+//! Reads standard input for the MCP server and the hook. A read can block for ever, so it runs on a plain thread, which
+//! does not keep the process alive.
 
 use std::io::{self, BufRead, Read};
 
@@ -7,7 +8,8 @@ use tokio::sync::mpsc;
 /// A part of the input that exceeds its limit.
 pub(crate) struct TooLong;
 
-/// The parts of standard input, each up to the next `separator`. The channel closes at the end of the input.
+/// The parts of standard input, each up to and including the next `separator`. A part with more than `bytes_max` bytes
+/// is skipped, and reported as `TooLong`. The channel closes at the end of the input.
 pub(crate) fn parts(separator: u8, bytes_max: usize) -> mpsc::Receiver<Result<Vec<u8>, TooLong>> {
     let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {
@@ -17,9 +19,10 @@ pub(crate) fn parts(separator: u8, bytes_max: usize) -> mpsc::Receiver<Result<Ve
             let Ok(1..) = input.by_ref().take(bytes_max as u64 + 1).read_until(separator, &mut part) else {
                 return;
             };
-            let has_rest = part.last() != Some(&separator) && part.len() > bytes_max;
-            let part = if has_rest { Err(TooLong) } else { Ok(part) };
-            if sender.blocking_send(part).is_err() || has_rest && input.skip_until(separator).is_err() {
+            let is_too_long = part.last() != Some(&separator) && part.len() > bytes_max;
+            let part = if is_too_long { Err(TooLong) } else { Ok(part) };
+            // Send the part, and then skip the rest of a part that is too long. End if either step fails.
+            if sender.blocking_send(part).is_err() || is_too_long && input.skip_until(separator).is_err() {
                 return;
             }
         }

@@ -1,5 +1,8 @@
 //! `redlatch-door`, the tools through which an agent acts.
 //!
+//! The *door* is the server that offers these tools, over MCP (the Model Context Protocol) or REST. A *host* is the
+//! program that runs an agent, such as Claude Code. `redlatch attach` sets a host up to use the door.
+//!
 //! ```text
 //!   agent's host ── MCP on stdio ──┐                 ┌─▶ MCP tools, REST routes, OpenAPI, reference page
 //!   program ─────── REST, token ───┴─▶ catalog ──────┴─▶ operation ─▶ redlatch-client, as one agent

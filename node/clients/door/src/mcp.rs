@@ -1,4 +1,9 @@
 //! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
+//!
+//! An agent's *host* (the program that runs the agent) starts this command, and sends one JSON-RPC message on each
+//! line.
+//! The library `rmcp` implements the protocol. This file sits between the host and that library, and checks each
+//! incoming line before the library parses it.
 
 mod digests;
 mod few;
@@ -47,7 +52,8 @@ pub struct Mcp {
 }
 
 impl Mcp {
-    /// Serves until the host closes standard input. Unfinished landings stay in their records.
+    /// Serves until the host closes standard input. Unfinished landings stay recorded, so that a later server can
+    /// resume them.
     ///
     /// # Errors
     /// [`Failure`] if the configuration is not an agent's, or if the host does not speak the protocol.
@@ -74,13 +80,14 @@ impl Mcp {
     }
 }
 
-/// Passes each line to the server, unless it is too long, or two readers could understand it differently.
+/// Passes each line of standard input to the MCP library. If `checked` refuses a line, answers the host with the error.
 async fn pass_requests(mut server: DuplexStream) {
     let mut lines = input::parts(b'\n', REFUSED_BYTES_MAX);
     while let Some(line) = lines.recv().await {
         match checked(line) {
             Ok(line) if server.write_all(&line).await.is_ok() => {}
             Err(error) if write_line(error.to_string()).await => {}
+            // The write has failed, so the library or the host has stopped reading.
             _ => return,
         }
     }
@@ -92,7 +99,9 @@ struct Envelope {
     id: Value,
 }
 
-/// The line, or the error that answers it.
+/// Returns the line if it may be passed on, or else the JSON-RPC error that answers it. Refuses a line that is too
+/// long, and JSON that only a lenient parser accepts. Two parsers could understand such JSON differently, for example
+/// if a member occurs twice. A line that is not JSON at all is left to the library.
 fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
     let error = |id: &Value, why: String| json!({ "jsonrpc": "2.0", "id": id, "error": { "code": INVALID_REQUEST, "message": why } });
     let too_long = |id: &Value| error(id, format!("a message has at most {MESSAGE_BYTES_MAX} bytes: send less"));
@@ -107,6 +116,7 @@ fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
     }
 }
 
+/// Copies the library's answers to standard output, until either side closes.
 async fn pass_answers(server: DuplexStream) {
     let mut lines = BufReader::new(server).lines();
     while let Ok(Some(line)) = lines.next_line().await
@@ -114,14 +124,14 @@ async fn pass_answers(server: DuplexStream) {
     {}
 }
 
-/// Returns whether the host still reads.
+/// Writes a line to standard output. Returns whether the host still reads.
 async fn write_line(line: String) -> bool {
     world::blocking(move || output::write_text(&(line + "\n"))).await == Ok(Reader::Reads)
 }
 
 struct Tools {
     door: Arc<Door>,
-    /// `None` if the server lists all tools.
+    /// With `--few-tools`, the facts that decide which tools are listed. `None` if the server lists all tools.
     needs: Option<Needs>,
 }
 
@@ -158,8 +168,10 @@ impl ServerHandler for Tools {
         _: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         let mut arguments = request.arguments.unwrap_or_default();
+        // With `--few-tools`, `status` gives a short answer, unless the agent asks for the manifest.
         let is_short_status =
             self.needs.is_some() && request.name == few::STATUS && !few::take_manifest(&mut arguments);
+        // The operation and its arguments. The tool `more` can also ask without arguments, for a description only.
         let asked = match (catalog::find(&request.name), self.needs) {
             (Some(operation), _) => Ok((operation, Some(arguments))),
             (None, Some(needs)) if request.name == few::MORE => needs.read_more(arguments),

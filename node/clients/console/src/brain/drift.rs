@@ -1,4 +1,8 @@
-//! Where the head of a branch and the ratified blocks of its repository disagree.
+//! Shows *drift*: the places where the code at the head of a branch differs from the definitions of its ratified
+//! blocks, such as a file that no block owns.
+//!
+//! The program `redlatch-brain` finds the drift in the background. A page includes `sections`, and its script then
+//! asks `poll` until the answer is there.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +29,7 @@ use crate::request::{Context, Query};
 
 pub(super) const POLL: &str = "/live/drift";
 
+/// Returns the drift of the branch in the query, or a placeholder while the brain is still working.
 pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
     let query = Query::of(&uri);
     let branch = query.require("repository").and_then(|repository| {
@@ -32,47 +37,51 @@ pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
         Ok(GitRef { repository, reference })
     });
     match branch {
-        Ok(branch) => of(&context, &branch, Visit::Poll).into_response(),
+        Ok(branch) => drift_of(&context, &branch, Visit::Poll).into_response(),
         Err(failure) => json_problem(&failure),
     }
 }
 
-/// A section for each branch that has blocks. The shared page has none, because it shows no code.
+/// A section for each branch that has blocks. The shared page (`console watch`) gets no sections, because that page
+/// shows no code.
 pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
     let view = context.live();
     let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
-    let mut seen = BTreeSet::new();
-    let shown = blocks.filter(|it| !context.shows_only && !it.is_archived() && seen.insert(it.branch.id()));
+    let mut seen_branches = BTreeSet::new();
+    let first_block_per_branch =
+        blocks.filter(|it| !context.shows_only && !it.is_archived() && seen_branches.insert(it.branch.id()));
     html! {
-        @for branch in shown.map(|it| &it.branch) {
+        @for branch in first_block_per_branch.map(|it| &it.branch) {
             section {
                 h2 { "Drift in " (plain(&branch.repository)) ", " (plain(&branch.reference)) }
-                (of(context, branch, Visit::Load))
+                (drift_of(context, branch, Visit::Load))
             }
         }
     }
 }
 
-fn of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
+/// The drift of one branch, as far as it is known. Starts the brain in the background if necessary.
+fn drift_of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
     let query = Query::default().with("repository", &branch.repository);
-    let poll = query.with("ref", &branch.reference).at(POLL);
-    // All sessions share the stored answers.
+    let poll_url = query.with("ref", &branch.reference).at(POLL);
+    // All sessions share the stored answers, so check this person's scopes before looking an answer up.
     let refused = context.check_may_read(branch.repository.as_str()).err().map(Err);
     let outcome = refused.or_else(|| missing_program(context)).or_else(|| {
         let work = ask(Arc::clone(context), branch.clone());
-        context.brain.get(poll.clone(), visit, work)
+        context.brain.get(poll_url.clone(), visit, work)
     });
-    let id = format!("drift-{}", Digest::of(poll.as_bytes()));
-    part(&id, &poll, &outcome, show)
+    let id = format!("drift-{}", Digest::of(poll_url.as_bytes()));
+    part(&id, &poll_url, &outcome, show)
 }
 
-/// Fetches the branch's head and asks the program. The program reads the blocks from the nodes.
+/// Fetches the branch's head, and asks `redlatch-brain` for its drift. That program reads the blocks from the nodes, so
+/// it gets the console's client configuration.
 async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Failure> {
     let common = &context.common;
     let client = common.current_client("approver").await?;
     let state = client.nodes.resource(branch.id(), client.left()).await?;
-    let unknown = || Failure::new(ExitCode::Refused, "nothing has landed on this branch yet");
-    let (head, format) = ObjectId::of_bytes(state.head()).ok_or_else(unknown)?;
+    let nothing_landed = || Failure::new(ExitCode::Refused, "nothing has landed on this branch yet");
+    let (head, format) = ObjectId::of_bytes(state.head()).ok_or_else(nothing_landed)?;
     let repository = Repository::of(&context, &branch.repository, format)?;
     repository.fetch_commit(&head).await?;
     let brain = Brain::of_clone(repository.folder())?
@@ -89,7 +98,7 @@ async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Fai
 }
 
 fn show(answer: &Answer) -> Markup {
-    // An answer lags if the program could not read the blocks.
+    // The answer has the limit `Lag` if `redlatch-brain` could not read the blocks. The drift is then unknown.
     let is_current = answer.limits.iter().all(|it| it.kind != LimitKind::Lag);
     let drift = answer.xray.as_ref().filter(|_| is_current).map(|it| &it.drift);
     let rows = drift.into_iter().flatten().map(|it| {

@@ -1,4 +1,8 @@
-//! What a landing reaches beyond its diff: one line, and a fold with each file and its reason.
+//! Shows the *impact* of a landing: the brain's estimate of which tests, dependent files, documents and blocks the
+//! change may affect beyond its diff. The change is said to *reach* these files.
+//!
+//! The page of a landing shows one summary line, which unfolds to a table of the files with the reason for each. The
+//! brain works in the background, and the page's script asks `poll` until the answer is there.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -20,9 +24,9 @@ use crate::page::json_problem;
 use crate::request::{Context, Query, invalid};
 
 pub(super) const POLL: &str = "/live/impact";
-/// How many reached files are listed.
+/// The most reached files that the brain is asked to list.
 const FILES_MAX: u32 = 200;
-/// The kinds of files in the order of the list.
+/// The kinds of reached files with their labels, in the order in which the table lists them.
 const KINDS: [(HitKind, &str); 4] = [
     (HitKind::Test, "test"),
     (HitKind::Dependant, "dependant"),
@@ -30,6 +34,7 @@ const KINDS: [(HitKind, &str); 4] = [
     (HitKind::CoChange, "may need a change"),
 ];
 
+/// Returns the impact of the change in the query, or a placeholder while the brain is still working.
 pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
     match Range::of_query(&Query::of(&uri)) {
         Ok(range) => of(&context, &range, Visit::Poll).into_response(),
@@ -50,7 +55,7 @@ pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Marku
     part("impact", &poll, &outcome, |it| show(it, blocks))
 }
 
-/// The work that fetches both commits and asks the program.
+/// Returns a future that fetches both commits of the range, and asks `redlatch-brain` for the impact.
 fn question(
     context: &ConsoleContext,
     range: &Range,
@@ -70,10 +75,11 @@ fn question(
 }
 
 fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Markup {
-    let of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
+    let hits_of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
+    // The blocks that the change touches or reaches, each with one of its files as the example.
     let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
-    let files = KINDS.iter().flat_map(|(kind, word)| {
-        of_kind(*kind).map(move |hit| {
+    let file_rows = KINDS.iter().flat_map(|(kind, word)| {
+        hits_of_kind(*kind).map(move |hit| {
             let hops = hit.hops.filter(|it| *it > 1);
             [
                 html! { code { (name(hit.anchor.path.as_bytes())) } },
@@ -82,7 +88,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
             ]
         })
     });
-    let of_blocks = blocks.iter().map(|(block, hit)| {
+    let block_rows = blocks.iter().map(|(block, hit)| {
         let verb = match hit.kind {
             HitKind::Target => "the change touches ",
             _ => "the change reaches ",
@@ -93,7 +99,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
             html! { (verb) code { (name(hit.anchor.path.as_bytes())) } },
         ]
     });
-    let rows = Vec::from_iter(of_blocks.chain(files));
+    let rows = Vec::from_iter(block_rows.chain(file_rows));
     html! {
         details {
             summary {
@@ -107,7 +113,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
     }
 }
 
-/// The counts in one line. It never says that a change is safe.
+/// The summary line: how many files of each kind the change reaches. The line never says that a change is safe.
 fn headline(answer: &Answer) -> Markup {
     let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
     let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
@@ -126,7 +132,8 @@ fn headline(answer: &Answer) -> Markup {
     }
 }
 
-/// The first changed or reached file of a block. A shared history does not count.
+/// The first file of the block that the change touches (`Target`), or else the first that it reaches. Ignores files
+/// that only tend to change together with the touched files (`CoChange`). `None` if the block has no such file.
 fn first_member<'a>(answer: &'a Answer, block: &BlockV1) -> Option<&'a Hit> {
     let is_member = block.matcher();
     let hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);

@@ -1,6 +1,8 @@
-//! The console's own bare clone of each repository.
+//! The console's own bare clone of each repository, from which pages read commits, diffs, logs and evidence. A clone
+//! fetches on demand from its *source*, the path or URL of the repository behind the git gate.
 //!
-//! Git computes the id of every object that it fetches. So a wrong source can only fail, but not show another change.
+//! Git computes the id of every object that it fetches. So a wrong source can make a fetch fail, but cannot make the
+//! console show another change.
 //! A clone has no attributes, hooks or filters, so nothing in a change can hide or run anything.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,25 +22,26 @@ use redlatch_types::{Digest, Name};
 
 use crate::ConsoleContext;
 
-/// How long a fetch may take. The first one gets the whole history.
+/// How long a fetch may take. The first fetch downloads the whole history.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// How long a page waits for a fetch. The fetch then goes on.
+/// How long a page waits for a fetch. After that, the fetch of a commit continues in the background.
 const FETCH_WAIT: Duration = Duration::from_secs(20);
 /// How long each other call of git may take.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Most bytes of a list of commits or files.
 pub(super) const LIST_BYTES_MAX: u64 = 32 << 20;
-/// How many commits are remembered as fetched for a list.
+/// Most commits in `Clones::prefetched`. The set is emptied when it is full.
 const PREFETCHED_MAX: usize = 4_096;
 
 /// All clones.
 pub(crate) struct Clones {
     folder: PathBuf,
-    /// The sources on the command line, by name.
+    /// The sources that `--repository` gives on the command line, by the name of the repository.
     named: BTreeMap<String, String>,
-    /// One fetch at a time writes to a clone.
+    /// A lock for the folder of each clone, so that a clone fetches only one commit at a time.
     locks: Mutex<BTreeMap<PathBuf, Arc<tokio::sync::Mutex<()>>>>,
-    /// A list fetches each commit only once, because a fetch may ask the person for their ssh key.
+    /// The commits that a list page, such as the inbox, has tried to fetch in advance. Each commit is tried only once,
+    /// because a fetch may ask the person for their ssh key.
     prefetched: Mutex<BTreeSet<String>>,
 }
 
@@ -57,6 +60,7 @@ impl Clones {
         Clones { folder, named: named.into_iter().collect(), locks: Mutex::default(), prefetched: Mutex::default() }
     }
 
+    /// Records that the commit is being fetched in advance. Returns `false` if that was recorded before.
     fn is_first_prefetch(&self, commit: &ObjectId) -> bool {
         let mut prefetched = self.prefetched.lock().unwrap_or_else(PoisonError::into_inner);
         if prefetched.len() >= PREFETCHED_MAX {
@@ -66,24 +70,25 @@ impl Clones {
     }
 }
 
-/// The path or URL of a repository: from the command line, the configuration, a development organism, or the journal.
+/// The path or URL of a repository. Looks in this order: the command line, the configuration, the folder of a
+/// development organism, and the journal.
 ///
 /// # Errors
 /// [`Failure`] if none of them has it, or if the person may not read the repository.
 pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
     context.check_may_read(name.as_str())?;
-    let configured = || Some(context.common.client("approver").ok()?.config().address_of(name.as_str())?.to_owned());
-    let of_development = || {
+    let from_config = || Some(context.common.client("approver").ok()?.config().address_of(name.as_str())?.to_owned());
+    let from_development = || {
         let path = context.common.dir.as_ref()?.join(format!("repositories/{name}.git"));
         path.is_dir().then(|| path.display().to_string())
     };
-    let added = || {
+    let from_journal = || {
         let view = context.live();
         let repository = view.rules.as_ref()?.repositories.iter().find(|it| it.name == *name)?;
         Some(repository.url.to_string())
     };
-    let named = context.clones.named.get(name.as_str()).cloned();
-    let source = named.or_else(configured).or_else(of_development).or_else(added).ok_or_else(|| {
+    let from_command_line = context.clones.named.get(name.as_str()).cloned();
+    let source = from_command_line.or_else(from_config).or_else(from_development).or_else(from_journal).ok_or_else(|| {
         Failure::new(ExitCode::Usage, format!("the console does not know where the repository {name} is")).hint(format!(
             "start it again with --repository {name}=PATH-OR-URL, or add it under [repositories] in your client.toml"
         ))
@@ -91,8 +96,11 @@ pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Fa
     Ok(Path::new(&source).canonicalize().map_or(source, |it| it.display().to_string()))
 }
 
-/// The first lines of the messages of those commits that are here, by id. Each of `commits` is an id, and whether to
-/// begin a fetch if the commit is missing.
+/// Returns the subject (the first line of the message) of each commit that the clone of the repository `name` already
+/// has, by commit id. `None` if `commits` is empty, or if the clone cannot be used.
+///
+/// Each entry of `commits` is a commit id and a flag. If the flag is set and the clone lacks the commit, a fetch starts
+/// in the background, so that a later call finds the commit.
 pub(crate) async fn subjects(
     context: &ConsoleContext,
     name: &str,
@@ -114,7 +122,7 @@ pub(crate) async fn subjects(
     );
     world::spawn(async move {
         for commit in missing {
-            // The page of the intent tries again, and says why it fails.
+            // Drop the error: the page of the intent fetches again, and shows why the fetch fails.
             if repository.fetch_commit(&commit).await.is_err() {
                 break;
             }
@@ -124,19 +132,21 @@ pub(crate) async fn subjects(
 }
 
 impl Repository {
+    /// The clone of the repository `name`. Does not create the clone, and fetches nothing.
+    ///
     /// # Errors
     /// As [`source`].
     pub(crate) fn of(context: &ConsoleContext, name: &Name, format: ObjectFormat) -> Result<Repository, Failure> {
         let clones = &context.clones;
         let source = source(context, name)?;
-        // A name may contain a slash.
+        // A name may contain a slash, so the folder is named after the digest of the name.
         let folder = clones.folder.join(format!("{}-{}.git", Digest::of(name.as_str().as_bytes()), format.digits()));
         let mut locks = clones.locks.lock().unwrap_or_else(PoisonError::into_inner);
         let lock = Arc::clone(locks.entry(folder.clone()).or_default());
         Ok(Repository { git: Git::of_directory(&folder), format, folder, source, lock })
     }
 
-    /// Git's output, and whether it was cut.
+    /// Runs git in the clone. Returns the output, and whether it was cut off at `bytes_max`.
     pub(super) async fn read<S: AsRef<OsStr>>(
         &self,
         arguments: &[S],
@@ -145,7 +155,7 @@ impl Repository {
         Ok(self.git.run_limited(arguments, bytes_max, READ_TIMEOUT).await?)
     }
 
-    /// Git's whole output.
+    /// Runs git in the clone, and returns the whole output. Fails if the output exceeds `LIST_BYTES_MAX`.
     pub(super) async fn list<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, Failure> {
         match self.read(arguments, LIST_BYTES_MAX).await? {
             (listed, false) => Ok(listed),
@@ -166,7 +176,8 @@ impl Repository {
         self.folder.join("shallow").exists()
     }
 
-    /// Fetches a commit with its history, unless it is here.
+    /// Fetches a commit with its history, unless the clone has it. Stops waiting and fails after `FETCH_WAIT`, while
+    /// the fetch continues in the background.
     pub(super) async fn obtain(&self, commit: &ObjectId) -> Result<(), Failure> {
         if self.has(commit).await {
             return Ok(());
@@ -181,16 +192,17 @@ impl Repository {
         }
     }
 
-    /// A file of evidence, or a log that is not archived yet. The gate keeps each under a ref that ends with its digest.
+    /// Returns a file of evidence, or a log that is not archived yet. The git gate keeps each such file under a ref
+    /// whose name is `prefix` followed by the file's digest.
     ///
     /// # Errors
-    /// [`Failure`] if the repository does not give the file with this digest.
+    /// [`Failure`] if the repository does not deliver a file with this digest.
     pub(crate) async fn stored(&self, prefix: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let reference = format!("{prefix}{digest}");
         self.file(&reference, &reference, digest).await
     }
 
-    /// The log of a check.
+    /// The log of a check. Looks under the log's own ref first, and then in the archive of logs.
     pub(crate) async fn log(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let failure = match self.stored(LOGS, digest).await {
             Ok(log) => return Ok(log),
@@ -201,7 +213,8 @@ impl Repository {
         archived.map_err(|it| Failure { text: format!("{}; in the archive: {}", failure.text, it.text), ..failure })
     }
 
-    /// The content that git knows by `name`. Fetches `reference` if that content is not here.
+    /// Reads the git object `name`, whose content must match `digest`. If the clone lacks that content, fetches
+    /// `reference` and reads again.
     async fn file(&self, reference: &str, name: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let read = async || {
             let (content, _) = self.read(&["cat-file", "blob", name], LOG_BYTES_MAX).await.ok()?;
@@ -217,7 +230,8 @@ impl Repository {
             .ok_or_else(|| Failure::new(ExitCode::Error, format!("the content of {name} does not match its digest")))
     }
 
-    /// Creates the clone, unless it exists. The empty file is written last, so it marks a complete clone.
+    /// Creates the clone, unless it exists. The last step writes a git object for the empty file, so a clone that has
+    /// this object is complete.
     async fn create(&self) -> Result<(), Failure> {
         if self.list(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
             return Ok(());
@@ -232,11 +246,12 @@ impl Repository {
         Ok(())
     }
 
-    /// The id of the file with which new and deleted files are compared.
+    /// The object id of the empty file. New and deleted files are compared with it.
     pub(super) fn empty_file(&self) -> String {
         hex::encode(self.format.id_of("blob", b"").unwrap_or_default())
     }
 
+    /// Whether the clone has the commit with all its objects. Skips the history that earlier fetches have brought.
     async fn has(&self, commit: &ObjectId) -> bool {
         self.list(&["rev-list", "--quiet", "--objects", &commit.to_string(), "--not", "--glob=refs/fetched"])
             .await
@@ -250,15 +265,18 @@ impl Repository {
             return Ok(());
         }
         self.create().await?;
-        // At most 256 refs tell the source what is here.
-        let kept = format!("refs/fetched/{:.2}", commit.to_string());
-        let refspec = format!("+{commit}:{kept}");
+        // Keep the commit under a ref, because git tells the source what the clone has by listing its refs. The ref is
+        // named after the first two hex digits of the id, so there are at most 256 such refs.
+        let local_ref = format!("refs/fetched/{:.2}", commit.to_string());
+        let refspec = format!("+{commit}:{local_ref}");
         let fetched = match self.fetch(&[], &refspec, FETCH_TIMEOUT).await {
-            // Some servers only send what a ref names. The gate has a ref for each commit that has not landed.
+            // Some servers refuse a fetch by commit id. So try the ref that the git gate keeps for each commit that has
+            // not landed.
             Err(first @ GitError::Failed { .. }) => {
-                match self.fetch(&[], &format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT).await {
+                match self.fetch(&[], &format!("+{CANDIDATES}{commit}:{local_ref}"), FETCH_TIMEOUT).await {
                     Ok(()) => Ok(()),
-                    // An old commit may be malformed. The diff needs none of them.
+                    // The fetch may have failed on a malformed commit in the history. The diff needs no history, so
+                    // fetch this commit alone.
                     Err(_) => self.fetch(&["--depth=1"], &refspec, FETCH_TIMEOUT).await.or(Err(first)),
                 }
             }
@@ -267,8 +285,8 @@ impl Repository {
         fetched.map_err(|it| Failure::from(it).hint("name the gated repository with --repository NAME=PATH-OR-URL"))
     }
 
-    /// Only the person's own git settings say how to connect. Those of the repository around the console do not count,
-    /// because they can name programs.
+    /// Runs `git fetch` from the source. Only the person's own git settings say how to connect. If the console was
+    /// started inside a repository, that repository's settings are ignored, because they can name programs to run.
     async fn fetch(&self, options: &[&str], refspec: &str, within: Duration) -> Result<(), GitError> {
         let mut arguments = checked_fetch(&[
             "--quiet",

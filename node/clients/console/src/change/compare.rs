@@ -1,4 +1,7 @@
 //! Asks git for the commits, files and lines between two commits.
+//!
+//! A page takes the `Range` of a landing, which is the branch with its old and new commit. Opening the range fetches
+//! both commits into the console's clone, and gives a `Comparison`, whose methods run git in that clone.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,7 +18,7 @@ use crate::request::{Query, invalid};
 
 /// How many commits are read at a time.
 pub(super) const COMMITS_MAX: usize = 100;
-/// Largest commit object that is read. It has the author and the message.
+/// Largest commit object that is read. That object holds the author and the message, and not the files.
 const COMMIT_BYTES_MAX: u64 = 64 << 10;
 /// Largest file, and largest patch of one file.
 pub(super) const FILE_BYTES_MAX: u64 = 128 << 20;
@@ -23,7 +26,7 @@ pub(super) const FILE_BYTES_MAX: u64 = 128 << 20;
 /// With these options no setting, attribute or program can change a comparison.
 const EXACT: [&str; 4] = ["--no-color", "--no-ext-diff", "--no-textconv", "--ignore-submodules=none"];
 
-/// A move of a ref.
+/// The move of a branch from the commit `old` to the commit `new`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Range {
     pub(crate) branch: GitRef,
@@ -44,7 +47,7 @@ pub(crate) struct Comparison {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Commit {
     pub(super) id: String,
-    /// The first one. Empty without any.
+    /// The id of the first parent. Empty if the commit has no parent.
     pub(super) parent: String,
     pub(crate) author: String,
     pub(super) committer: String,
@@ -60,7 +63,7 @@ impl Commit {
 /// Which part of a file's patch to read.
 #[derive(Clone, Copy)]
 pub(super) struct Window {
-    /// How many rows were shown before.
+    /// How many rows to skip, because the page shows them already.
     pub(super) skip: usize,
     /// Whether to read all unchanged lines too.
     pub(super) is_whole: bool,
@@ -68,6 +71,7 @@ pub(super) struct Window {
 }
 
 impl Window {
+    /// The window for lines that the person has asked to load. It allows the largest patch.
     pub(super) fn on_demand(skip: usize, is_whole: bool) -> Window {
         Window { skip, is_whole, bytes_max: FILE_BYTES_MAX }
     }
@@ -127,7 +131,8 @@ impl Range {
         Ok(Comparison { range: self.clone(), repository, checks: checks.cloned().collect() })
     }
 
-    /// Both ids. Without an old commit, the first is the tree without files, which git knows without an object.
+    /// The old and the new id in hex, as arguments for git. If there is no old commit, the id of the empty tree takes
+    /// its place. Git knows that tree even if the clone has no object for it.
     fn trees(&self) -> [String; 2] {
         let empty = || ObjectId::of_bytes(&self.new.0).and_then(|(_, format)| format.id_of("tree", b""));
         let old = if self.old.0.is_empty() { empty().unwrap_or_default() } else { self.old.0.clone() };
@@ -148,7 +153,8 @@ impl Range {
 }
 
 impl Comparison {
-    /// The range as git's `OLD..NEW` or `OLD...NEW`. Without an old commit, it is the whole history.
+    /// The range as git's `OLD..NEW` or `OLD...NEW`. Without an old commit, returns only `NEW`, which selects the whole
+    /// history.
     fn span(&self, dots: &str) -> String {
         if self.range.old.0.is_empty() { hex::encode(&self.range.new.0) } else { self.range.trees().join(dots) }
     }
@@ -162,7 +168,8 @@ impl Comparison {
         Ok(counts.ok_or(GitError::Unreadable("rev-list"))?)
     }
 
-    /// The commits after the first `skip`, the latest first. One more than [`COMMITS_MAX`] says that more follow.
+    /// The commits after the first `skip`, the latest first. Returns up to [`COMMITS_MAX`] + 1 commits: the extra
+    /// commit tells the caller that more follow.
     pub(super) async fn commits(&self, skip: usize) -> Result<Vec<Commit>, Failure> {
         let skip = format!("--skip={skip}");
         let count = format!("--max-count={}", COMMITS_MAX + 1);
@@ -180,7 +187,8 @@ impl Comparison {
         Ok(String::from_utf8_lossy(&listed).split_terminator('\0').map(commit).collect())
     }
 
-    /// The files that a commit adds, although the change as a whole does not touch them. The history keeps their content.
+    /// The files that some commit of the range adds, but that are not among the `changed` files, for example because a
+    /// later commit deletes them. The diff does not show these files, but the history keeps their content.
     pub(super) async fn transient_paths(&self, changed: &[FileChange]) -> Result<BTreeSet<Vec<u8>>, Failure> {
         let listed = self
             .repository
@@ -201,16 +209,17 @@ impl Comparison {
         Ok(diff::files(&raw, &counts).ok_or(GitError::Unreadable("diff-tree"))?)
     }
 
-    /// The lines of a file. A binary file counts as text.
+    /// The lines of one file's patch. A binary file is compared as if it were text.
     pub(super) async fn patch(&self, file: &FileChange, window: Window) -> Result<Patch, Failure> {
         let empty = self.repository.empty_file();
         let ids = file.blobs().map(|it| it.unwrap_or(&empty));
-        let around = format!("--unified={}", if window.is_whole { FILE_BYTES_MAX } else { 3 });
-        let arguments = [&["diff", "--text", &around], &EXACT[..], &ids].concat();
+        let context_lines = format!("--unified={}", if window.is_whole { FILE_BYTES_MAX } else { 3 });
+        let arguments = [&["diff", "--text", &context_lines], &EXACT[..], &ids].concat();
         let (patch, is_cut) = self.repository.read(&arguments, window.bytes_max).await?;
         Ok(diff::patch(&patch, is_cut, window.skip).ok_or(GitError::Unreadable("diff"))?)
     }
 
+    /// The whole content of the file with this object id.
     pub(super) async fn content(&self, id: &str) -> Result<Vec<u8>, Failure> {
         match self.repository.read(&["cat-file", "blob", id], FILE_BYTES_MAX).await? {
             (content, false) => Ok(content),

@@ -6,16 +6,19 @@
 //!   diff of two ids          lines ───────────────▶ Patch
 //! ```
 //!
-//! Names come only from the two lists, where git does not quote them. A patch is about one file, and has no name. So no
-//! name and no line of a file can pass for another file.
+//! File names come only from the two `diff-tree` lists, where git does not quote them. Each patch compares two object
+//! ids, so it covers one file and contains no file name. So neither a crafted name nor a crafted line can appear to
+//! belong to another file.
+//!
+//! A *row* is one row of the table on the page. Each line of a patch is one row, unless the line is very long.
 
 /// Most rows, and about the most bytes, that are read from a patch at a time.
 const ROWS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 256 << 10;
-/// A longer line continues in further rows with the same number.
+/// Most bytes of a row. A longer line continues in further rows with the same line number.
 const ROW_BYTES_MAX: usize = 64 << 10;
 
-/// What git stores under a name.
+/// What a path is in one commit, according to its git mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Absent,
@@ -25,7 +28,7 @@ pub(super) enum Kind {
     Submodule,
 }
 
-/// What a line of a patch means.
+/// Whether a line of a patch is unchanged, added or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sign {
     Same,
@@ -42,14 +45,14 @@ pub(super) struct Line {
     /// Its number after the change. `None` for a removed line.
     pub(super) new: Option<u32>,
     pub(super) text: Vec<u8>,
-    /// Whether a line feed follows. Only the last line of a file may have none.
+    /// Whether a line feed follows. Only the last line of a file may lack a line feed.
     pub(super) has_line_feed: bool,
 }
 
 /// A part of one file's patch.
 #[derive(Debug, Default)]
 pub(super) struct Patch {
-    /// Neighbouring lines, part by part.
+    /// The rows that were read. Each hunk is a run of consecutive lines.
     pub(super) hunks: Vec<Vec<Line>>,
     pub(super) rest: Rest,
 }
@@ -66,7 +69,7 @@ pub(super) enum Rest {
     #[default]
     Nothing,
     MoreRows,
-    /// Git's output has ended at its limit.
+    /// Git's output was cut off at the size limit, so the remaining rows cannot be read.
     Cut,
 }
 
@@ -89,14 +92,15 @@ impl FileChange {
         self.old_kind == Kind::Submodule || self.new_kind == Kind::Submodule
     }
 
-    /// The ids of the content before and after. `None` where the repository has none.
+    /// The object ids of the content before and after the change. `None` for a side on which the file is absent or is a
+    /// submodule, because the repository has no content for that side.
     pub(super) fn blobs(&self) -> [Option<&str>; 2] {
         let sides = [(self.old_kind, &*self.old_id), (self.new_kind, &*self.new_id)];
         sides.map(|(kind, id)| (!matches!(kind, Kind::Absent | Kind::Submodule)).then_some(id))
     }
 }
 
-/// Reads git's two lists. `None` if a list is malformed, or if they contradict each other.
+/// Combines the output of `--raw` and of `--numstat`. `None` if a list is malformed, or if they contradict each other.
 pub(super) fn files(raw: &[u8], counts: &[u8]) -> Option<Vec<FileChange>> {
     let mut files = names(raw)?;
     add_counts(&mut files, counts)?;
@@ -105,19 +109,19 @@ pub(super) fn files(raw: &[u8], counts: &[u8]) -> Option<Vec<FileChange>> {
 
 /// Reads `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, then one name, or two for a rename. A zero byte follows each.
 fn names(raw: &[u8]) -> Option<Vec<FileChange>> {
-    let mut words = raw.split(|byte| *byte == 0);
+    let mut fields = raw.split(|byte| *byte == 0);
     let mut files = Vec::new();
     loop {
-        let head = std::str::from_utf8(words.next()?).ok()?;
-        if head.is_empty() {
+        let header = std::str::from_utf8(fields.next()?).ok()?;
+        if header.is_empty() {
             return Some(files);
         }
-        let parts: Vec<&str> = head.strip_prefix(':')?.split(' ').collect();
+        let parts: Vec<&str> = header.strip_prefix(':')?.split(' ').collect();
         let [old_mode, new_mode, old_id, new_id, status] = parts[..] else {
             return None;
         };
-        let old_path = words.next()?;
-        let path = if status.starts_with(['R', 'C']) { words.next()? } else { old_path };
+        let old_path = fields.next()?;
+        let path = if status.starts_with(['R', 'C']) { fields.next()? } else { old_path };
         files.push(FileChange {
             old_path: old_path.to_vec(),
             path: path.to_vec(),
@@ -145,15 +149,16 @@ fn kind(mode: &str) -> Option<Kind> {
 /// `None` if the list does not match `files`.
 fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
     let number = |text: &[u8]| -> Option<u64> { std::str::from_utf8(text).ok()?.parse().ok() };
-    let mut words = counts.split(|byte| *byte == 0);
+    let mut fields = counts.split(|byte| *byte == 0);
     for file in files {
-        let mut parts = words.next()?.splitn(3, |byte| *byte == b'\t');
+        let mut parts = fields.next()?.splitn(3, |byte| *byte == b'\t');
         let added = parts.next()?;
         let removed = parts.next()?;
         let name = parts.next()?;
         let name = if name.is_empty() {
-            words.next()?;
-            words.next()?
+            // A rename: skip the old name, and take the new name.
+            fields.next()?;
+            fields.next()?
         } else {
             name
         };
@@ -166,10 +171,10 @@ fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Reads the rows that follow the first `skip`. `is_cut` says that `text` is not the whole patch. `None` if it is
-/// malformed.
+/// Reads the rows that follow the first `skip`. `is_cut` says that `text` is not the whole patch. `None` if the
+/// patch is malformed.
 pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
-    // A cut patch ends inside a line.
+    // A cut patch can end inside a line, so drop a last line that has no line feed.
     let lines = text.split_inclusive(|it| *it == b'\n').filter_map(|it| it.strip_suffix(b"\n"));
     let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
     let mut patch = Patch { hunks: Vec::new(), rest: if is_cut { Rest::Cut } else { Rest::Nothing } };
@@ -184,6 +189,7 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
             b' ' => (Sign::Same, (Some(old.next()?), Some(new.next()?))),
             b'+' => (Sign::Added, (None, Some(new.next()?))),
             b'-' => (Sign::Removed, (Some(old.next()?), None)),
+            // The current hunk is complete, so this line must be the header of the next hunk.
             _ if old.is_empty() && new.is_empty() => {
                 [old, new] = line_numbers(line)?;
                 begins_hunk = true;
@@ -193,7 +199,7 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
         };
         // "\ No newline at end of file" is about the line before it.
         let has_line_feed = lines.next_if(|it| it.starts_with(b"\\")).is_none();
-        // The text follows the sign. An empty line gets one row too.
+        // Split the line into rows. Its text starts at byte 1, after the sign. `max(2)` gives an empty line a row too.
         for start in (1..line.len().max(2)).step_by(ROW_BYTES_MAX) {
             rows += 1;
             if rows <= skip {
@@ -220,7 +226,8 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
     (is_cut || is_hunk_complete).then_some(patch)
 }
 
-/// Reads `@@ -OLD,COUNT +NEW,COUNT @@`. A count of 1 is left out.
+/// Returns the old and the new line numbers of a hunk, from its header `@@ -OLD,COUNT +NEW,COUNT @@`. Git leaves out a
+/// count of 1.
 fn line_numbers(line: &[u8]) -> Option<[std::ops::Range<u32>; 2]> {
     let range = |text: &str| {
         let (start, count) = text.split_once(',').unwrap_or((text, "1"));

@@ -1,7 +1,7 @@
 //! Shows the lines of a patch, with their changed words and syntax colours.
 //!
-//! A sign before each line says what is added and what is removed, so the page needs no colours. Unusual characters
-//! appear as marked escapes.
+//! A sign before each line says what is added and what is removed, so the page is readable without colours.
+//! Characters that could mislead the reader, such as control characters, appear as highlighted escapes.
 
 use maud::{Markup, html};
 use redlatch_client::escape;
@@ -13,13 +13,17 @@ use super::syntax::Syntax;
 /// Longer lines are not compared word by word, because that takes quadratic time.
 const COMPARED_BYTES_MAX: usize = 500;
 
-/// Lines with their numbers and signs.
+/// The table of a patch, with a row for each line: its old and new number, its sign and its text.
 pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Markup {
     html! {
         @if !hunks.is_empty() {
             table.lines {
                 @for hunk in hunks {
-                    tbody { @for (line, changed) in hunk.iter().zip(changed_words(hunk)) { (row(line, &looks(&changed, &syntax.classes(&line.text)))) } }
+                    tbody {
+                        @for (line, changed) in hunk.iter().zip(changed_words(hunk)) {
+                            (row(line, &looks(&changed, &syntax.classes(&line.text))))
+                        }
+                    }
                 }
             }
         }
@@ -44,10 +48,11 @@ fn row(line: &Line, looks: &[Look]) -> Markup {
     }
 }
 
-/// For each byte of each line, whether it is in a changed word. Compares removed lines with the added ones that follow.
+/// For each byte of each line, whether the byte is in a changed word. Pairs each run of removed lines, in order, with
+/// the added lines that follow it. A line without a partner gets an empty list.
 fn changed_words(hunk: &[Line]) -> Vec<Vec<bool>> {
     let mut changed = vec![Vec::new(); hunk.len()];
-    // The latest removed lines that are not paired with an added line yet.
+    // The indexes of the latest removed lines that are not paired with an added line yet.
     let mut removed = 0..0;
     for (at, line) in hunk.iter().enumerate() {
         match line.sign {
@@ -64,7 +69,8 @@ fn changed_words(hunk: &[Line]) -> Vec<Vec<bool>> {
     changed
 }
 
-/// For each byte of two texts, whether it is in a changed word. Empty if the texts have too little in common.
+/// For each byte of two texts, whether the byte is in a changed word. Both lists are empty if a text is too long, or if
+/// the texts have too little in common.
 fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
     let mut changed = [Vec::new(), Vec::new()];
     if old.len().max(new.len()) > COMPARED_BYTES_MAX {
@@ -78,9 +84,11 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
             changed[side].extend(bytes.map(|_| step.tag() != DiffTag::Equal));
         }
     }
-    let kept = old.iter().zip(&changed[0]).filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
+    let unchanged_bytes =
+        old.iter().zip(&changed[0]).filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
     let shorter_length = old.trim_ascii().len().min(new.trim_ascii().len());
-    let is_similar = kept.count() * 3 >= shorter_length;
+    // Mark words only if the unchanged bytes make up at least a third of the shorter text.
+    let is_similar = unchanged_bytes.count() * 3 >= shorter_length;
     if is_similar { changed } else { Default::default() }
 }
 
@@ -90,7 +98,7 @@ pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
     [text(old.as_bytes(), false, &looks(&in_old, &[])), text(new.as_bytes(), false, &looks(&in_new, &[]))]
 }
 
-/// The path of a file.
+/// Shows the path of a file, with unusual characters escaped.
 pub(crate) fn name(path: &[u8]) -> Markup {
     text(path, false, &[])
 }
@@ -99,9 +107,11 @@ pub(crate) fn name(path: &[u8]) -> Markup {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Look {
     Plain,
+    /// Part of a changed word.
     Changed,
+    /// The escape that replaces an unusual character or an invalid byte.
     Escape,
-    /// Has this CSS class.
+    /// Has the syntax colour of this CSS class.
     Coloured(&'static str),
 }
 
@@ -129,27 +139,30 @@ fn text(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Markup {
     }
 }
 
-/// Escapes the text as a whole, because a letter's neighbours decide whether it is unusual.
+/// Splits the text into pieces that each have one look, and replaces unusual characters by escapes.
+///
+/// A letter's neighbours decide whether the letter is unusual. So this escapes the text as a whole, and then walks
+/// through the original and the escaped text side by side, to find the characters that were escaped.
 fn pieces(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Vec<(String, Look)> {
     let mut pieces: Vec<(String, Look)> = Vec::new();
     let mut push = |text: &str, look: Look| match pieces.last_mut() {
-        Some((last, its_look)) if *its_look == look => last.push_str(text),
+        Some((last, last_look)) if *last_look == look => last.push_str(text),
         _ => pieces.push((text.to_owned(), look)),
     };
     let mut start = 0;
     for chunk in bytes.utf8_chunks() {
         let escaped = escape::line(chunk.valid());
         let mut rest = escaped.as_str();
-        for (at, it) in chunk.valid().char_indices() {
+        for (at, character) in chunk.valid().char_indices() {
             let look = looks.get(start + at).copied().unwrap_or(Look::Plain);
-            if let Some(after) = rest.strip_prefix(it) {
-                push(it.encode_utf8(&mut [0; 4]), look);
+            if let Some(after) = rest.strip_prefix(character) {
+                push(character.encode_utf8(&mut [0; 4]), look);
                 rest = after;
                 continue;
             }
-            let escape = it.escape_unicode().to_string();
+            let escape = character.escape_unicode().to_string();
             rest = rest.strip_prefix(escape.as_str()).unwrap_or_default();
-            if it == '\t' && keeps_tabs { push("\t", look) } else { push(&escape, Look::Escape) }
+            if character == '\t' && keeps_tabs { push("\t", look) } else { push(&escape, Look::Escape) }
         }
         for byte in chunk.invalid() {
             push(&format!("\\x{byte:02x}"), Look::Escape);

@@ -1,17 +1,20 @@
-//! Finds the keywords, strings, numbers and comments of a line. Returns only CSS classes, so it cannot change a text.
+//! Syntax colours for a diff: finds the keywords, strings, numbers and comments of a line. Returns only CSS classes,
+//! so the colouring cannot change the text.
 //!
-//! Each line is read alone, because a hunk can begin inside a string. So no line can colour another one as a comment.
+//! Each line is read alone, because a hunk can begin inside a string. As a result, one line cannot make another line
+//! look like a comment.
 
 use hl_lite::{Kind, Lang};
 
 /// A longer line has no colours, so that no lexer nests deeply.
 const LINE_BYTES_MAX: usize = 400;
-/// After so many bytes, the rest of an answer has no colours.
+/// After this many coloured bytes, the remaining lines of the same HTTP response have no colours.
 const BYTES_MAX: usize = 128 << 10;
-/// The library lacks these languages. TypeScript has their comments and strings, and many of their keywords.
+/// File extensions that `hl_lite` does not know. These files are coloured as TypeScript, which has the same comments
+/// and strings, and many of the same keywords.
 const LIKE_TYPESCRIPT: [&str; 12] = ["mts", "cts", "c", "h", "cc", "cpp", "hpp", "cs", "go", "java", "kt", "swift"];
 
-/// Colours the lines of one answer.
+/// Colours the lines of one HTTP response.
 #[derive(Default)]
 pub(super) struct Syntax {
     language: Option<Lang>,
@@ -22,18 +25,18 @@ impl Syntax {
     /// Chooses the language of the next lines by the extension of their file.
     pub(super) fn begin_file(&mut self, path: &[u8]) {
         let path = String::from_utf8_lossy(path);
-        let is_similar = path.rsplit_once('.').is_some_and(|(_, it)| LIKE_TYPESCRIPT.contains(&it));
-        self.language = Lang::from_path(&path).or(is_similar.then_some(Lang::TypeScript));
+        let is_like_typescript = path.rsplit_once('.').is_some_and(|(_, it)| LIKE_TYPESCRIPT.contains(&it));
+        self.language = Lang::from_path(&path).or(is_like_typescript.then_some(Lang::TypeScript));
     }
 
-    /// The class of each byte. Empty if the line has no colours.
+    /// The CSS class of each byte. Empty if the line has no colours.
     pub(super) fn classes(&mut self, line: &[u8]) -> Vec<Option<&'static str>> {
         let fits = line.len() <= LINE_BYTES_MAX && self.bytes_read < BYTES_MAX;
         let Some(language) = self.language.filter(|_| fits) else {
             return Vec::new();
         };
         self.bytes_read += line.len();
-        // A line need not be UTF-8, and each byte must keep its place.
+        // Replace each non-ASCII byte by `x`, because a line need not be UTF-8, and each byte must keep its position.
         let ascii = String::from_iter(line.iter().map(|it| if it.is_ascii() { char::from(*it) } else { 'x' }));
         let spans = hl_lite::highlight(language, &ascii);
         spans.iter().flat_map(|it| std::iter::repeat_n(class(it.kind), it.text.len())).collect()

@@ -1,6 +1,8 @@
-//! Shows a change as HTML: its commits, the list of its files, and each file in a fold.
+//! Shows a change as HTML: its commits, the list of its files, and each file in a *fold* (a collapsible section).
 //!
-//! Whatever the page lacks has the attribute `data-unread`. While there is one, an approval needs a tick.
+//! The page of a landing shows only the first part of a large change, with buttons that load the rest. An element that
+//! stands in for content that is not shown has the attribute `data-unread`. While the page has such an element, the
+//! person can approve only after ticking a box to confirm that they have read the content elsewhere.
 
 use std::collections::BTreeSet;
 
@@ -21,18 +23,19 @@ const FILES_MAX: usize = 100;
 /// A file with more changed lines, or with a larger patch, loads on demand.
 const SMALL_LINES_MAX: u64 = 500;
 const SMALL_BYTES_MAX: u64 = 64 << 10;
-/// After so many rows, all further files load on demand.
+/// After this many rows of patches, all further files load on demand.
 const ROWS_MAX: usize = 4_000;
 /// A path with one of these words is a test.
 const TEST_WORDS: [&str; 8] = ["test", "tests", "testing", "testdata", "conftest", "spec", "specs", "e2e"];
 
-/// A change, in the parts that a page places.
+/// A rendered change, in separate parts that the page of a landing arranges.
 #[derive(Default)]
 pub(crate) struct Change {
     /// `None` if the change cannot be read.
     pub(crate) comparison: Option<Comparison>,
     /// The latest commit.
     pub(crate) head: Option<Commit>,
+    /// The numbers of commits, files, and added and removed lines.
     pub(crate) size: Markup,
     /// What deserves a closer look, each in one line.
     pub(crate) concerns: Vec<Markup>,
@@ -40,8 +43,10 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Reads the change, or says how to read it in a terminal. A runner has compared the tests in the `judged` paths, so
-    /// the page leaves them to its findings.
+    /// Reads and renders the change. If that fails, the result says how to read the change in a terminal.
+    ///
+    /// `judged` are the test paths in which a runner has compared the old and the new tests. The page shows the
+    /// runner's findings about those tests, so a change to them raises no concern here.
     pub(crate) async fn of(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Change {
         Change::read(context, range, judged).await.unwrap_or_else(|failure| Change {
             concerns: vec![html! { "This page cannot show the change." }],
@@ -57,6 +62,7 @@ impl Change {
 
     async fn read(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Result<Change, Failure> {
         let comparison = range.open(context).await?;
+        // `lost` and `gained` count the commits that the branch would lose and gain.
         let ((lost, gained), listed, changed) =
             futures::try_join!(comparison.counts(), comparison.commits(0), comparison.files())?;
         let mut concerns = concerns(&comparison, &changed, judged);
@@ -73,12 +79,12 @@ impl Change {
             }
         }
         let says_more_than_subject = listed.iter().any(|it| gained > 1 || it.message != it.subject());
-        let shows_commits = gained > COMMITS_MAX || (gained <= 5 && says_more_than_subject);
+        let unfolds_commits = gained > COMMITS_MAX || (gained <= 5 && says_more_than_subject);
         Ok(Change {
             size: html! { (counted(gained, "commit")) ", " (counted(changed.len(), "file")) ", " (size(&changed)) },
             concerns,
             body: html! {
-                details.commits open[shows_commits] {
+                details.commits open[unfolds_commits] {
                     summary { (counted(gained, "commit")) }
                     (commits(range, &listed, 0))
                 }
@@ -91,6 +97,8 @@ impl Change {
     }
 }
 
+/// A line for each kind of file that deserves a closer look. Each line links to the first file of its kind, or to the
+/// button for more files if that file is not shown yet.
 fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> Vec<Markup> {
     let is_judged = path_matcher(judged);
     let is_unjudged_test = |it: &FileChange| is_test(it) && !is_judged(&String::from_utf8_lossy(&it.old_path));
@@ -125,6 +133,7 @@ fn is_test(file: &FileChange) -> bool {
         .any(|it| TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test"))
 }
 
+/// The HTML id of the file with this number, for links within the page.
 fn anchor(comparison: &Comparison, number: usize) -> String {
     format!("file-{:.8}-{:.8}-{number}", hex::encode(&comparison.range.old.0), hex::encode(&comparison.range.new.0))
 }
@@ -154,7 +163,7 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
     }
 }
 
-/// The files that follow the first `skip`, with their list.
+/// Shows up to `FILES_MAX` files after the first `skip`, and a button that loads more files if any remain.
 pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Markup, Failure> {
     let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
     let next = skip + shown.len();
@@ -168,11 +177,12 @@ pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usi
     })
 }
 
-/// How two builds of one change differ. Leaves out the work of others, unless it is in a file that either build
-/// touches, or in one that defines a check.
+/// Shows what is new since an earlier review. A *build* is the commit that results from putting a change on top of the
+/// branch, so two builds of one change also differ by the work that others have landed in between. This shows only the
+/// differences in files that either build touches, and in files that define a check.
 ///
 /// # Errors
-/// [`Failure`] if the repository does not give the earlier build.
+/// [`Failure`] if the repository does not deliver the earlier build.
 pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Comparison) -> Result<Markup, Failure> {
     let before = earlier.open(context).await?;
     let between = Range { old: earlier.new.clone(), ..now.range.clone() }.open(context).await?;
@@ -191,7 +201,8 @@ pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Compa
     })
 }
 
-/// Files with their list. Each has its number among all files of the comparison.
+/// Shows a list of the files, and then a fold for each file. `shown` pairs each file with its index among all files of
+/// the comparison. Only small patches are included at once.
 async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Markup, Failure> {
     let mut folds = Vec::new();
     let mut rows = 0;
@@ -220,6 +231,7 @@ async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)])
     })
 }
 
+/// The badges and the line counts that follow the name of a file.
 fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
     html! {
         @if defines_check(comparison, file) { " " (badge(Tone::Bad, "defines a check")) }
@@ -243,7 +255,7 @@ fn fold(
             summary {
                 code.path { (name(&file.path)) }
                 @if file.old_path != file.path { " renamed from " code { (name(&file.old_path)) } }
-                @if let Some(what) = what(file) { " " (badge(Tone::Plain, &what)) }
+                @if let Some(label) = kind_label(file) { " " (badge(Tone::Plain, &label)) }
                 (labels(comparison, file))
             }
             @if file.is_submodule() {
@@ -271,15 +283,15 @@ fn fold(
 
 fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Markup {
     syntax.begin_file(&file.path);
-    let is_pointer =
+    let is_lfs_pointer =
         patch.hunks.iter().flatten().any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
     html! {
-        @if is_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
+        @if is_lfs_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
         (lines::table(&patch.hunks, syntax))
     }
 }
 
-/// The rows that follow the first `skip`, and the way to the next ones.
+/// The rows that follow the first `skip`, and a button that loads the next rows if any remain.
 pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usize) -> Markup {
     html! {
         (rows(file, patch, &mut Syntax::default()))
@@ -292,7 +304,7 @@ pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usiz
 }
 
 /// What the change does to the file as a whole. `None` if it only changes the lines of an ordinary file.
-fn what(file: &FileChange) -> Option<String> {
+fn kind_label(file: &FileChange) -> Option<String> {
     let word = |kind: Kind| match kind {
         Kind::Absent => "nothing",
         Kind::File => "file",

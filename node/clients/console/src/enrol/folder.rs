@@ -9,22 +9,22 @@ use redlatch_client::Failure;
 use redlatch_types::records::HumanKeyV1;
 use redlatch_types::{Canonical, SubjectId};
 
-/// Ending of the files, as `redlatch authenticator` writes them.
-const ENDING: &str = "key";
+/// The extension of the record files. `redlatch authenticator` uses the same extension.
+const EXTENSION: &str = "key";
 /// Most characters of the device's name in a file name.
 const DEVICE_LEN_MAX: usize = 40;
 
-/// The folder, and what it contains of one person.
+/// The folder, with the records in it that belong to one person.
 pub(super) struct Folder {
     path: PathBuf,
-    /// The person's keys, with those of earlier commands.
+    /// The person's keys, including those that earlier runs of the command have written.
     pub(super) keys: Vec<HumanKeyV1>,
     /// The files that this command has written, each with the fingerprint of its passkey.
     pub(super) written: Vec<(PathBuf, String)>,
 }
 
 impl Folder {
-    /// Opens the folder, or creates it. Ignores files that are no records of this person's keys.
+    /// Opens the folder, or creates it. Ignores files that are not records of this person's keys.
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be created or read.
@@ -37,7 +37,7 @@ impl Folder {
         let mut keys = Vec::new();
         for entry in fs::read_dir(path).map_err(failed)? {
             let file = entry.map_err(failed)?.path();
-            if file.extension().is_none_or(|it| it != ENDING) || !file.is_file() {
+            if file.extension().is_none_or(|it| it != EXTENSION) || !file.is_file() {
                 continue;
             }
             let record = HumanKeyV1::from_canonical(&file::read_file(&file)?);
@@ -68,19 +68,20 @@ impl Folder {
 fn file_name(key: &HumanKeyV1, number: u32) -> String {
     let person = key.subject_id.as_str();
     let device = key.platform.as_str();
-    let mut name = safe(person);
-    let device: String = safe(device).chars().take(DEVICE_LEN_MAX).collect();
+    let mut name = slug(person);
+    let device: String = slug(device).chars().take(DEVICE_LEN_MAX).collect();
     if !device.is_empty() {
         name = format!("{name}-{device}");
     }
     match number {
-        1 => format!("{name}.{ENDING}"),
-        _ => format!("{name}-{number}.{ENDING}"),
+        1 => format!("{name}.{EXTENSION}"),
+        _ => format!("{name}-{number}.{EXTENSION}"),
     }
 }
 
-/// The ASCII letters and digits of a text in lower case, with one `-` in place of everything between them.
-fn safe(text: &str) -> String {
+/// Keeps the ASCII letters and digits of a text, in lower case. One `-` replaces each run of other characters between
+/// them.
+fn slug(text: &str) -> String {
     let words = text.split(|it: char| !it.is_ascii_alphanumeric());
     let words: Vec<String> = words.filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect();
     words.join("-")

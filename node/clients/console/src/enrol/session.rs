@@ -1,11 +1,12 @@
-//! The steps of one enrolment, without server and browser.
+//! The steps by which a person creates passkeys. This file has only the logic: the routes of `console enrol` and of an
+//! invitation call it, and pass its JSON options to the browser.
 //!
 //! ```text
 //!   start ─▶ create a passkey ─▶ registered ─▶ sign with it once ─▶ signed ─▶ file in the folder
 //! ```
 //!
-//! A new passkey comes without a signature. So the person signs once before the file is written. A passkey that cannot
-//! sign here is never enrolled. A failed step ends the attempt, and the person starts again.
+//! A new passkey comes without a signature. So the person makes one *trial signature* before the file is written. A
+//! passkey that cannot sign here is never enrolled. A failed step ends the attempt, and the person starts again.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
@@ -43,10 +44,12 @@ pub(super) struct Session {
 /// Creates a person's passkeys, one at a time.
 pub(crate) struct Creation {
     pub(super) person: SubjectId,
+    /// The relying party: the site for which the passkeys are made.
     rp_id: String,
     origin: String,
-    /// The person's name for authenticators. It is new for each session: an authenticator replaces a passkey with the
-    /// same name, and it may hold one for another organism on this machine.
+    /// The user id under which an authenticator stores the passkey. The id is random for each session, because an
+    /// authenticator replaces a passkey that has the same id, and that passkey may belong to another organism on this
+    /// machine.
     user: Digest,
     attempt: Option<Attempt>,
 }
@@ -87,7 +90,8 @@ impl Creation {
         Creation { person, rp_id, origin, user: random(), attempt: None }
     }
 
-    /// Starts with a new passkey. Returns the options for `navigator.credentials.create`.
+    /// Starts with a new passkey. Returns the options for `navigator.credentials.create`. With these options, the
+    /// browser refuses a device that holds one of the `existing` passkeys.
     ///
     /// # Errors
     /// [`Failure`] if the device's name cannot be used.
@@ -122,7 +126,7 @@ impl Creation {
         })
     }
 
-    /// Reads the new passkey. Returns the options for `navigator.credentials.get`.
+    /// Reads the new passkey. Returns the options for `navigator.credentials.get`, which makes the trial signature.
     ///
     /// # Errors
     /// [`Failure`] with the rule that the passkey breaks.
@@ -165,7 +169,7 @@ impl Creation {
         Ok(self.record(device, &registration, &assertion, &verified))
     }
 
-    /// The record that enrols the passkey for every action.
+    /// The public record of the passkey. The record lets the passkey sign for every class of action.
     fn record(
         &self,
         device: Text,

@@ -1,4 +1,9 @@
-//! One short row for each action, stop and mission of the journal. Reads no clock, no file and no node.
+//! The index of the journal: one short row for each action, stop and mission. The task in `history.rs` passes every
+//! leaf to `Index::apply` in order, and pages read the rows. This file reads no clock, no file and no node.
+//!
+//! An *action* is an intent with its outcome. A *ground* is a stop, known by its number. A *review* is an intent that
+//! only collects the approvals of a change in the landing queue.
+//! The landing that commits with those approvals *spends* the review.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +69,7 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// In the order of the variants.
+    /// The word for each outcome, in the order of the variants.
     pub(crate) const WORDS: [&str; 15] = [
         "open",
         "done",
@@ -126,7 +131,8 @@ pub(crate) struct Action {
     /// The last reason that a party gave.
     #[n(8)]
     pub(crate) reason: String,
-    /// The position of the COMMIT, or else of the leaf that ended the intent, or else of its freeze.
+    /// The position of the leaf whose receipt the pages offer: the COMMIT, or else the leaf that ended the intent, or
+    /// else the intent's freeze.
     #[n(9)]
     pub(crate) receipt: u64,
     /// The ground of the stop that has ended or undone the action.
@@ -140,13 +146,13 @@ pub(crate) struct Action {
     /// The person who has marked it as wrong, and why.
     #[n(13)]
     pub(crate) mark: Option<(SubjectId, String)>,
-    /// The reviewers that have sealed a verdict, each with verdict and summary once it has shown them.
+    /// The reviewers that have sealed a verdict, each with its verdict and summary once they are revealed.
     #[n(14)]
     pub(crate) verdicts: BTreeMap<SubjectId, Option<(ReviewVerdict, String)>>,
     /// Whether it only collects the approvals of a change.
     #[n(15)]
     pub(crate) is_review: bool,
-    /// The review that decides it.
+    /// The review whose approvals decide this landing.
     #[n(16)]
     pub(crate) approved_in: Option<IntentDigest>,
     /// The landing that has spent this review.
@@ -157,12 +163,12 @@ pub(crate) struct Action {
     /// The landing request of a review, and when the review expires.
     #[n(19)]
     pub(crate) review_of: Option<(Digest, u64)>,
-    /// The landing whose failed rollback it closes once it has landed.
+    /// An earlier landing whose rollback has failed. If this action lands, it closes that rollback order.
     #[n(20)]
     pub(crate) closes: Option<IntentDigest>,
 }
 
-/// What the reviewer of a run has answered. It is never sealed.
+/// The verdict of a mission's reviewer on the commit of a run. Unlike `Action::verdicts`, it is never sealed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunVerdict {
     #[n(0)]
@@ -214,7 +220,7 @@ impl Action {
     }
 }
 
-/// What an action asks for, as a heading. It has no free text.
+/// What an action asks for, as a heading. The heading contains no free text.
 pub(crate) fn headline(payload: &ActionPayload) -> String {
     let what = summary::what(payload);
     match payload {
@@ -235,7 +241,7 @@ fn short(text: &str) -> String {
     shorten(text.to_owned(), TEXT_CHARS_MAX)
 }
 
-/// What a RED or an act of the root has frozen.
+/// A stop, with the details from the leaf that began it. `latch` and `red` are `None` unless that leaf latched a RED.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Stop {
     #[n(0)]
@@ -258,7 +264,7 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// A stop whose leaf is not known.
+    /// A stop of which only the ground is known, and not the leaf with the details.
     pub(crate) fn of_ground(ground: &Ground) -> Stop {
         Stop {
             ground: ground.clone(),
@@ -272,7 +278,7 @@ impl Stop {
         }
     }
 
-    /// `None` if the event freezes nothing.
+    /// The stop that this event begins. `None` if the event stops nothing.
     pub(crate) fn of_leaf(position: u64, event: &Event) -> Option<Stop> {
         let position = Some(position);
         match event {
@@ -310,12 +316,12 @@ pub(crate) struct MissionRow {
     pub(crate) end: Option<MissionDisposition>,
     #[n(4)]
     pub(crate) is_release: bool,
-    /// The latest one.
+    /// The latest verdict on a run of this mission.
     #[n(5)]
     pub(crate) run_verdict: Option<Box<RunVerdict>>,
 }
 
-/// Which actions to list. An absent value allows all.
+/// Which actions to list. A filter that is `None` matches every action.
 #[derive(Debug, Default)]
 pub(crate) struct Search {
     pub(crate) realm: Option<String>,
@@ -348,21 +354,23 @@ pub(crate) struct Index {
     pub(crate) realms: BTreeSet<String>,
     #[n(4)]
     pub(crate) proposers: BTreeSet<String>,
-    /// The places of intents in `actions`.
+    /// The index in `actions` of each intent.
     #[n(5)]
     places: BTreeMap<IntentDigest, usize>,
     /// The intents of the transactions that have no final outcome, rollbacks included.
     #[n(6)]
     transactions: BTreeMap<TransactionId, IntentDigest>,
-    /// Until when each open intent lives. No leaf records an expiry. A claimed effect has no entry.
+    /// When each open intent expires. No leaf records an expiry, so each tick is compared with these times. An intent
+    /// loses its entry when an executor claims its effect, because it cannot expire after that.
     #[n(7)]
     deadlines: BTreeMap<IntentDigest, u64>,
     #[n(8)]
     state_time: u64,
-    /// The stop that causes the following leaves.
+    /// The ground of the stop that acted last. Actions that later leaves end as stopped are attributed to this stop.
     #[n(9)]
     acting_ground: Option<u64>,
-    /// The change to the organism that causes the following leaves.
+    /// The change of the organism that was activated last. A reset in the following leaves is attributed to this
+    /// intent.
     #[n(10)]
     acting_intent: Option<IntentDigest>,
 }
@@ -376,12 +384,13 @@ impl Index {
         Some(self.stops.iter().rfind(|it| it.latch == Some(latch.0))?.ground.number.0)
     }
 
-    /// Takes the next leaf.
+    /// Updates the rows with the next leaf of the journal.
     pub(crate) fn apply(&mut self, position: u64, event: &Event) {
         match event {
             Event::Ticked(_, state_time, _) => {
                 self.state_time = *state_time;
-                // An act of the root has no time. After a recovery, the tick before it is as old as the backup.
+                // An act of the root carries no time, so its stop gets the time of the next tick. The previous tick
+                // would be wrong after a recovery, because that tick is as old as the backup.
                 for stop in &mut self.stops {
                     stop.at.get_or_insert(*state_time);
                 }
@@ -403,7 +412,7 @@ impl Index {
             Event::RedLatched(..) | Event::RootActed(..) => {
                 if let Some(stop) = Stop::of_leaf(position, event) {
                     self.acting_ground = Some(stop.ground.number.0);
-                    // An act of the root begins a new epoch without another leaf.
+                    // An act of the root begins a new epoch without an `EpochPublished` leaf, so end all open intents.
                     if stop.latch.is_none() {
                         self.end_open(u64::MAX, Outcome::Stopped);
                     }
@@ -426,7 +435,8 @@ impl Index {
         }
     }
 
-    /// The verdict on the commit that a mission's landing proposes, or that its request names.
+    /// The mission's latest run verdict, if it is about this landing's commit: the head of the landing request, or the
+    /// proposed commit if the landing has no request.
     fn run_verdict(&self, intent: &SovereignActionIntentV1) -> Option<Box<RunVerdict>> {
         let mission = self.missions.get(&intent.mission_id_optional.as_ref()?.number()?.0)?;
         let commit = intent.request_optional.as_ref().map_or(&intent.payload.land()?.new, |it| &it.head);
@@ -448,7 +458,8 @@ impl Index {
         }
     }
 
-    /// From feature level 11 on, a review outlasts a harmless change of the organism, and a landing that has not happened.
+    /// Marks an ended review as open again. From feature level 11 on, a review stays valid after a harmless change of
+    /// the organism (`ReviewKept`), and after the request has dropped the landing that spent the review (`Dropped`).
     fn reopen_review(&mut self, event: &QueueEventV1) {
         if !matches!(event.change, QueueChange::ReviewKept(_) | QueueChange::Dropped(_)) {
             return;
@@ -456,18 +467,18 @@ impl Index {
         let review = self.actions.iter_mut().rfind(|it| it.review_of.is_some_and(|(id, _)| id == event.request_id));
         let Some(review) = review else { return };
         let Some((_, expires_at)) = review.review_of else { return };
-        let goes_on = match event.change {
+        let stays_valid = match event.change {
             QueueChange::Dropped(landing) => review.spent_by == Some(landing),
             _ => review.outcome == Outcome::Voided,
         };
-        if goes_on && !event.ended_intents.contains(&review.intent) {
+        if stays_valid && !event.ended_intents.contains(&review.intent) {
             review.outcome = Outcome::Open;
             review.spent_by = None;
             self.deadlines.insert(review.intent, expires_at);
         }
     }
 
-    /// COMMIT ends the review of a landing without another leaf.
+    /// Marks the review of a committed landing as spent. No leaf records that: the landing's COMMIT implies it.
     fn spend_review(&mut self, position: u64, intent: IntentDigest) {
         if let Some(approved_in) = self.action(&intent).and_then(|it| it.approved_in)
             && let Some(review) = self.end(approved_in, Outcome::Spent, "")
@@ -481,7 +492,7 @@ impl Index {
         self.actions.get_mut(*self.places.get(intent)?)
     }
 
-    /// `None` if the act is about no known intent.
+    /// Records a person's mark as wrong, or a reviewer's verdict. `None` if the act is about no known intent.
     fn apply_evidence(&mut self, act: &EvidenceActV1, by: SubjectId) -> Option<()> {
         match act {
             EvidenceActV1::MarkWrong(intent, _, reason) => {
@@ -497,7 +508,7 @@ impl Index {
         Some(())
     }
 
-    /// `None` if the event is about no known intent.
+    /// Records a step in deciding an intent. `None` if the event is no such step, or if the intent is unknown.
     fn apply_to_decision(&mut self, position: u64, event: &Event) -> Option<()> {
         let action = match event {
             Event::Authorized(it) => {
@@ -520,7 +531,8 @@ impl Index {
             }
             Event::Withdrawn(intent, origin) => {
                 let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
-                // No leaf records a refusal, but the tools withdraw with its code.
+                // No leaf records a refusal. But redlatch's tools withdraw a refused intent, with the refusal's code as
+                // the reason.
                 let code = reason.as_str().trim_start_matches("refused: ").trim_start_matches("unavailable: ");
                 let code = code.split([':', ' ']).next()?;
                 let outcome = match code.parse() {
@@ -547,7 +559,7 @@ impl Index {
         Some(())
     }
 
-    /// `None` if the event is about no known transaction.
+    /// Records what happens after COMMIT. `None` if the event is about something else, or about an unknown transaction.
     fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Activated(id, ..) => {
@@ -563,7 +575,7 @@ impl Index {
                 self.prevent(intent, Outcome::Stopped, "")?;
             }
             Event::RollbackOrdered(order) => {
-                // From now on only the rollback's outcome counts, also if the effect's own comes late.
+                // From now on only the rollback's outcome counts, even if the effect's outcome arrives later.
                 self.transactions.remove(&order.compensates);
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 self.end(order.intent_digest, Outcome::BeingUndone, "")?.ground = self.ground_of(order.latch_epoch);
@@ -595,7 +607,7 @@ impl Index {
         self.end(intent, outcome, if kind == OutcomeKind::Done { "" } else { detail }).map(drop)
     }
 
-    /// Ends an intent without its effect. The first cause counts, because later leaves only clear up.
+    /// Ends an intent that has not taken effect. Keeps an earlier outcome, because later leaves only clean up.
     fn prevent(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
         let earlier = self.action(&intent)?.outcome;
         self.end(intent, if earlier == Outcome::Open { outcome } else { earlier }, reason)
@@ -614,7 +626,7 @@ impl Index {
         Some(action)
     }
 
-    /// Ends the open intents that live at most until this time.
+    /// Ends the open intents whose deadline is at or before `until`. `u64::MAX` ends every intent that has a deadline.
     fn end_open(&mut self, until: u64, outcome: Outcome) {
         for (intent, _) in Vec::from_iter(self.deadlines.extract_if(.., |_, it| *it <= until)) {
             self.end(intent, outcome, "");

@@ -1,4 +1,8 @@
-//! Reads the live missions for the lists.
+//! Reads the *live* missions, those that have not ended, for the list pages and the notifications. `live.rs` calls
+//! `read` in each reading, about once a second.
+//!
+//! A node lists only a summary of each mission. The details cost further calls, so they are reused from the previous
+//! reading where possible. A mission's *question* is what persons are asked now, such as to confirm its scope.
 
 use redlatch_client::answer::MissionWait;
 use redlatch_client::in_force::InForce;
@@ -12,7 +16,7 @@ use redlatch_types::MissionNumber;
 use redlatch_types::limits::MISSION_LEVEL;
 use redlatch_types::records::Stall;
 
-/// How many goals or states are fetched at most in one reading. The next reading fetches more.
+/// After this many missions, a reading fetches no more missing details. The next reading continues.
 const FETCHES_MAX: usize = 16;
 
 /// A live mission in a list.
@@ -23,16 +27,16 @@ pub(crate) struct ListedMission {
     pub(crate) goal: String,
     /// The persons who can confirm or judge now. Empty if the mission waits for something else.
     pub(crate) persons: Vec<String>,
-    /// Why the journal calls a founder.
+    /// Why the mission is stalled and needs a founder. `None` if it is not stalled.
     pub(crate) stall: Option<Stall>,
-    /// `None` until it was fetched.
+    /// What the mission waits for. `None` until it was fetched.
     pub(crate) waiting: Option<MissionWait>,
-    /// Number of the event that has asked the question, if mere records have followed.
+    /// The number of the event that raised the current question. `None` if that event is the mission's head.
     pub(crate) asked_at: Option<u64>,
 }
 
 impl ListedMission {
-    /// Another number means another question.
+    /// The number of the event that raised the current question. The number changes whenever the question does.
     pub(crate) fn question_head(&self) -> u64 {
         self.asked_at.unwrap_or(self.summary.head)
     }
@@ -54,7 +58,7 @@ impl ListedMission {
         self.goal.is_empty() || (self.waits_for_persons() && self.persons.is_empty())
     }
 
-    /// Fetches what is missing. If no node answers in time, it stays missing until the next reading.
+    /// Fetches what is missing. If no node answers in time, the details stay missing until the next reading.
     async fn complete(&mut self, client: &Client, rules: &InForce) {
         let number = MissionNumber(self.summary.mission);
         if self.goal.is_empty() {
@@ -69,7 +73,8 @@ impl ListedMission {
     }
 }
 
-/// The live missions: the one with the slot, then the queue, then the drafts. `known` are those of the last reading.
+/// The live missions: the one with the slot, then the queue, then the drafts. `known` are the missions of the previous
+/// reading.
 ///
 /// # Errors
 /// [`Failure`] if no node lists them.
@@ -87,16 +92,17 @@ pub(super) async fn read(
     let mut fetches = 0;
     for summary in listed.missions {
         let earlier = known.iter().find(|it| it.summary.mission == summary.mission);
-        let same = earlier.filter(|it| is_same_question(&it.summary, &summary));
+        let unchanged = earlier.filter(|it| is_same_question(&it.summary, &summary));
         let mut mission = ListedMission {
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
-            persons: same.map_or_else(Vec::new, |it| it.persons.clone()),
-            asked_at: same.and_then(|it| it.asked_at),
-            stall: same.and_then(|it| it.stall),
-            waiting: same.filter(|it| it.summary == summary).and_then(|it| it.waiting.clone()),
+            persons: unchanged.map_or_else(Vec::new, |it| it.persons.clone()),
+            asked_at: unchanged.and_then(|it| it.asked_at),
+            stall: unchanged.and_then(|it| it.stall),
+            waiting: unchanged.filter(|it| it.summary == summary).and_then(|it| it.waiting.clone()),
             summary,
         };
-        // Services fail and landings are decided without an event of the mission.
+        // Always fetch a mission that is at work. What it waits for can change without an event of the mission, for
+        // example when a service fails or a landing is decided.
         let is_at_work = (mission.summary.has_slot && !mission.waits_for_persons())
             || matches!(&*mission.summary.next, "prepare" | "unready");
         let lacks_details = mission.is_incomplete() || mission.waiting.is_none();
@@ -114,7 +120,7 @@ fn is_same_question(earlier: &v1::LiveMission, now: &v1::LiveMission) -> bool {
     (earlier.head, &earlier.next) == (now.head, &now.next)
 }
 
-/// First the slot, then the queue, then the drafts.
+/// A sort key: first the mission with the slot, then the queued missions in their order, then the drafts.
 pub(crate) fn place_in_order(mission: &v1::LiveMission) -> (bool, bool, u32, u64) {
     let is_draft = mission.queue == 0;
     (!mission.has_slot, is_draft, mission.queue, mission.mission)

@@ -1,4 +1,7 @@
-//! The messages that wait for the webhook: which one is next, and when it is sent again. Pure.
+//! The messages that wait for the webhook: which message is next, and when a failed message is sent again.
+//!
+//! `notify` reports every current event in each reading. So the queue remembers the ids of the events, and queues only
+//! one message for each id. This file does no I/O, and reads no clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,12 +26,14 @@ pub(super) struct Message {
     pub(super) body: Vec<u8>,
     /// Number of failed attempts.
     pub(super) attempts: u32,
+    /// Whether the message is urgent: about a stop, a drift or an outage. Such messages are sent first and dropped
+    /// last.
     is_stop: bool,
     queued_at: Monotonic,
     due: Monotonic,
 }
 
-/// The messages that wait, and the events that had one.
+/// The messages that wait, and the events that have already had a message.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// When each event was last seen.
@@ -37,7 +42,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Queues the message about an event, unless the event had one. Returns whether another message had to make room.
+    /// Queues the message about an event, unless the event has already had a message. Returns whether another message
+    /// was dropped to make room.
     pub(super) fn add(&mut self, id: String, is_stop: bool, body: impl FnOnce() -> Vec<u8>, now: Monotonic) -> bool {
         if self.known.insert(id.clone(), now).is_some() {
             return false;
@@ -51,7 +57,7 @@ impl Queue {
         is_full
     }
 
-    /// Removes the oldest message that is not about a stop. If all messages are about stops, the oldest stop.
+    /// Removes the oldest message that is not urgent. If all messages are urgent, removes the oldest of them.
     fn remove_oldest(&mut self) {
         let waiting = self.waiting.iter().enumerate();
         let oldest = waiting.min_by_key(|(_, it)| (it.is_stop, it.queued_at));
@@ -60,7 +66,7 @@ impl Queue {
         }
     }
 
-    /// Takes a message that is due. Stops come first.
+    /// Takes a message that is due. Urgent messages come first.
     pub(super) fn take_due(&mut self, now: Monotonic) -> Option<Message> {
         let due = self.waiting.iter().enumerate();
         let due = due.filter(|(_, it)| it.due <= now);
@@ -69,7 +75,7 @@ impl Queue {
         Some(self.waiting.remove(at))
     }
 
-    /// Time until a message is due. `None` if none waits.
+    /// Time until a message is due. `None` if no message waits.
     pub(super) fn pause(&self, now: Monotonic) -> Option<Duration> {
         self.waiting.iter().map(|it| it.due.since(now)).min()
     }

@@ -1,4 +1,7 @@
-//! How lists show actions.
+//! The pieces with which the list pages show an action: its title, its state, and the link to its receipt.
+//!
+//! In this file, a *subject* is the first line of a commit message, and not a registered client. The title of a landing
+//! is the subject of its commit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +17,7 @@ use crate::history::index::{Action, Outcome};
 use crate::html::{self, Tone, badge, plain, quoted_title, sentence, short_id, spaced, time};
 use crate::page::console_link;
 
-/// A list does not wait longer for git.
+/// How long a list waits for git to read the subjects. After that, the list shows commit ids instead.
 const SUBJECTS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The subjects of commits, by id.
@@ -22,18 +25,20 @@ const SUBJECTS_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Subjects(BTreeMap<String, String>);
 
 impl Subjects {
-    /// The subjects that the console's clones have. The shared page has no clones.
+    /// Reads the subjects of the actions' commits from the console's clones. Empty for the shared page, which has no
+    /// clones.
     pub(super) async fn of(context: &ConsoleContext, actions: &[&Action]) -> Subjects {
         let mut commits: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for it in actions {
-            // The repository soon drops the other commits.
+            // Fetch a missing commit only if its landing is open or done. The repository soon drops the other commits.
             let is_wanted = matches!(it.outcome, Outcome::Open | Outcome::Done);
             commits.entry(&it.realm).or_default().extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
         }
         Subjects::of_commits(context, commits).await
     }
 
-    /// Like [`Subjects::of`], for the commits of each repository. Those with the flag are fetched for a later list.
+    /// Like [`Subjects::of`], for a list of commit ids for each repository. If a commit's flag is set and the clone
+    /// lacks the commit, it is fetched in the background, so that a later list can show its subject.
     pub(super) async fn of_commits(context: &ConsoleContext, commits: BTreeMap<&str, Vec<(&[u8], bool)>>) -> Subjects {
         let commits = commits.iter().filter(|_| !context.shows_only);
         let reading = join_all(commits.map(|(name, commits)| clones::subjects(context, name, commits)));
@@ -72,7 +77,7 @@ pub(super) fn branch(reference: &str) -> Markup {
     html! { code { (plain(short.unwrap_or(reference))) } }
 }
 
-/// The state of an intent, a mission, a step or a check.
+/// A coloured badge for the state of an intent, a mission, a step or a check.
 pub(super) fn state(word: &str) -> Markup {
     let word = word.to_lowercase();
     let tone = match &*word {
@@ -107,12 +112,12 @@ pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Ac
     html::table(["Action", "Outcome", "By", "Proposed", "Proof"], rows)
 }
 
-/// Says so if lists from the history may lack something.
+/// Warns if the index of the history is incomplete, so that lists may lack entries.
 pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Markup {
-    let end = context.live().status.nodes.iter().map(|it| it.tree_size.0).fold(history.size, u64::max);
+    let journal_size = context.live().status.nodes.iter().map(|it| it.tree_size.0).fold(history.size, u64::max);
     html! {
         @if !history.is_caught_up {
-            p.warning data-reading { "The console has read " (history.size) " of at least " (end) " leaves of the journal. Later events are missing here." }
+            p.warning data-reading { "The console has read " (history.size) " of at least " (journal_size) " leaves of the journal. Later events are missing here." }
         }
         @if history.has_gaps {
             p.warning { "This build cannot read some leaves of the journal. Install the version that the nodes run." }

@@ -1,4 +1,5 @@
-//! Autonomy: the cases of each agent and reviewer, what they have earned, and what is missing.
+//! The autonomy page. It shows each agent's and reviewer's *standing*: how its cases (the actions that persons have
+//! decided) compare with the evidence rule, what it has earned, and what it still lacks. `cases.rs` does the counting.
 
 use axum::extract::State;
 use axum::response::Response;
@@ -29,12 +30,14 @@ pub(super) async fn live(State(context): Context) -> Response {
     update(&context, LIVE, html! { (banner(&context)) (parts(count.as_deref())) })
 }
 
-/// A demotion sets the numbers to zero, so only its stop says what has happened.
+/// Shows the stops that are in force. A demotion resets an agent's numbers to zero, so only the stop that comes with
+/// the demotion tells the reader what has happened.
 fn banner(context: &ConsoleContext) -> Markup {
     html! { div #stops { (stops::banner(&context.live())) } }
 }
 
-/// The number of leaves is a part of its own. It changes all the time, and a replaced part loses the reader's selection.
+/// The parts of the page that change. The number of counted leaves is a separate element, because it changes all the
+/// time, and replacing an element clears the text that the reader has selected in it.
 fn parts(count: Option<&Count>) -> Markup {
     html! {
         div #live {
@@ -83,8 +86,10 @@ fn standings(report: &Autonomy) -> Markup {
     }
 }
 
+/// The card of one agent or reviewer.
 fn card(it: &Standing, rule: &EvidenceRule) -> Markup {
     let is_agent = it.role == CaseRole::Agent.word();
+    // Not meeting the rule is worse if the subject already acts alone.
     let (tone, verdict) = match (it.proven, it.acts_alone) {
         (true, _) => (Tone::Good, "meets the rule"),
         (false, true) => (Tone::Bad, "not proven"),
@@ -108,6 +113,7 @@ fn card(it: &Standing, rule: &EvidenceRule) -> Markup {
     }
 }
 
+/// The counts of one agent or reviewer, each with what the rule's `spec` requires.
 fn numbers(it: &Standing, spec: &MetricSpec) -> Markup {
     let number = |name: &str, value: String, note: String| html! { div { dt { (name) } dd { strong { (plain(value)) } span.about { (note) } } } };
     let needs = |least| format!("needs {least}");

@@ -1,11 +1,13 @@
-//! The bar in which a person decides. It stays in view, and shows the result.
+//! The decision bar on the page of an intent or a mission, with the buttons by which a person answers. The bar stays in
+//! view while the page scrolls, and shows the result of the answer.
 
 use maud::{Markup, html};
 use redlatch_types::Digest;
 
 use crate::page::outcome_lines;
 
-/// The script sends the digest of `text` back, so that no other text is signed. `standing` says what a yes does.
+/// The whole bar. `text` is the text that the person is asked to sign. The script sends its digest back with each
+/// click, so that no other text is signed. `standing` says what an approval would do.
 pub(super) fn bar(text: &str, standing: Markup, controls: Markup) -> Markup {
     html! {
         section #decision tabindex="-1" aria-label="Your decision" data-summary=(Digest::of(text.as_bytes())) {
@@ -25,7 +27,8 @@ pub(super) fn bar(text: &str, standing: Markup, controls: Markup) -> Markup {
     }
 }
 
-/// The script enables the buttons, because a click before it runs would do nothing.
+/// A button for a positive answer. All buttons start disabled, and the script enables them, because a click before the
+/// script runs would do nothing.
 pub(super) fn yes(answer: &str, text: &str) -> Markup {
     html! { button.yes id=(answer) type="button" disabled data-answer=(answer) { (text) } }
 }
@@ -40,6 +43,7 @@ pub(super) fn send_back(request: Digest) -> Markup {
     html! { button #send-back type="button" disabled data-path={ "/queue/" (request) "/send-back" } data-needs-reason { "Send back" } }
 }
 
+/// The text field in which the person gives a reason.
 pub(super) fn reason(id: &str, label: &str) -> Markup {
     html! { input id=(id) type="text" aria-label=(label) placeholder=(label) maxlength="500" autocomplete="off"; }
 }

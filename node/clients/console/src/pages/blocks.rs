@@ -1,4 +1,5 @@
-//! The map of the blocks: the parts of each repository, and which of their receipts are fresh.
+//! The blocks page. It shows a card for each block, a named part of a repository with checks of its own. The card says
+//! for each check whether it has a fresh gate receipt (a runner's signed result), or whether that is missing or stale.
 
 use axum::extract::State;
 use axum::response::Response;
@@ -28,6 +29,7 @@ fn parts(context: &ConsoleContext) -> Markup {
     map(view.blocks.as_ref().filter(|_| view.is_current()))
 }
 
+/// A card for each block, or a warning if the console has no current list of the blocks.
 fn map(answer: Option<&Blocks>) -> Markup {
     html! {
         div #live {

@@ -1,4 +1,4 @@
-//! The history: a search among all actions, and their receipts.
+//! The history page, which searches all actions in the console's index, and the download of journal receipts.
 
 use axum::extract::{Path, State};
 use axum::response::Response;
@@ -31,6 +31,7 @@ async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Fail
         from: query.get("from")?,
         until: query.get("until")?,
     };
+    // For paging: list only the actions whose index is below `before`. `older` is that bound for the next page.
     let before = query.get("before")?.unwrap_or(usize::MAX);
     let (top, shown, older) = {
         let history = context.history.read();
@@ -54,7 +55,8 @@ async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Fail
     Ok(page(context, "History", STRIP, body))
 }
 
-/// The script sends the days as milliseconds, because only the browser knows the reader's zone.
+/// The search form. The script converts the chosen days to milliseconds, because only the browser knows the reader's
+/// time zone.
 fn form(index: &Index, search: &Search) -> Markup {
     html! {
         form #search role="search" {
@@ -68,6 +70,7 @@ fn form(index: &Index, search: &Search) -> Markup {
     }
 }
 
+/// A drop-down list of the `known` values. The `chosen` value is listed even if it is not among them.
 fn choice<'a>(label: &str, known: impl Iterator<Item = &'a str> + Clone, chosen: Option<&'a str>) -> Markup {
     let unknown = chosen.filter(|chosen| known.clone().all(|it| it != *chosen));
     html! {
@@ -81,7 +84,7 @@ fn choice<'a>(label: &str, known: impl Iterator<Item = &'a str> + Clone, chosen:
     }
 }
 
-/// The receipt of a leaf, once it holds under the person's trust policy.
+/// Offers the receipt of a leaf as a download, after verifying it against the person's trust policy.
 pub(super) async fn receipt(State(context): Context, Path(position): Path<String>) -> Response {
     let fetching = async {
         let position = parse(&position, "position")?;

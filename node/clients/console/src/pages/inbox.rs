@@ -43,15 +43,16 @@ async fn parts(context: &ConsoleContext) -> Markup {
         Vec::from_iter(ended.take(if history.is_caught_up { RECENT_MAX } else { 0 }).cloned())
     };
     let subjects = Subjects::of(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
-    let [mut mine, mut of_others, mut under_way] = [const { Vec::new() }; 3];
+    let [mut for_me, mut for_others, mut under_way] = [const { Vec::new() }; 3];
     let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it)));
     intents.sort_by_key(|it| it.expires_at_ms);
     for it in intents {
+        // The shared page has no person, so its first group has everything that waits for any person.
         let is_mine = view.waits_for_me(it) || (context.shows_only && waits_for_people(it));
         let group = if is_mine {
-            &mut mine
+            &mut for_me
         } else if waits_for_people(it) {
-            &mut of_others
+            &mut for_others
         } else {
             &mut under_way
         };
@@ -59,24 +60,24 @@ async fn parts(context: &ConsoleContext) -> Markup {
     }
     for it in view.missions.iter().flatten() {
         let group = if it.is_waiting(context, &view) {
-            &mut mine
+            &mut for_me
         } else if it.waits_for_persons() {
-            &mut of_others
+            &mut for_others
         } else {
             &mut under_way
         };
         group.push(missions::listed(context, &view, it));
     }
-    let own = if context.shows_only { "Waits for persons" } else { "Waits for you" };
+    let own_heading = if context.shows_only { "Waits for persons" } else { "Waits for you" };
     html! {
         div #live {
             (stops::banner(&view))
             (missions::unknown(&view))
-            @if mine.is_empty() { p.empty { (nothing_waits(context, &view)) } }
+            @if for_me.is_empty() { p.empty { (nothing_waits(context, &view)) } }
             @if view.intents.len() >= INTENTS_MAX {
                 p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too: " code { "redlatch intent list" } " has all." }
             }
-            @for (heading, rows) in [(own, mine), ("Waits for other persons", of_others), ("Under way", under_way)] {
+            @for (heading, rows) in [(own_heading, for_me), ("Waits for other persons", for_others), ("Under way", under_way)] {
                 @if !rows.is_empty() { h2 { (heading) } ul.rows { @for row in rows { (row) } } }
             }
             @if !recent.is_empty() { h2 { "Recently ended" } (actions::table(context, &subjects, &recent)) }
@@ -84,7 +85,8 @@ async fn parts(context: &ConsoleContext) -> Markup {
     }
 }
 
-/// An approved review is only on the page of the queue.
+/// Whether the inbox lists this intent. It leaves out void intents, and approved reviews, which only the queue page
+/// shows.
 fn is_listed(context: &ConsoleContext, intent: &v1::LiveIntent) -> bool {
     let is_review =
         |digest| context.history.read().index.action(&IntentDigest(Digest(digest))).is_some_and(|it| it.is_review);
@@ -104,6 +106,7 @@ fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {
     }
 }
 
+/// The row of one intent: what it asks for, who has answered, and how much time is left.
 fn intent(
     context: &ConsoleContext,
     view: &LiveView,

@@ -1,7 +1,11 @@
-//! The page of one intent. Its first screen says what is asked, what speaks against it, and what a yes does.
+//! The page of one intent. Its first screen says what is asked, what speaks against it, and what an approval does.
 //!
-//! The console proves the intent itself, and shows every term of the text that a person signs. The page opens no
-//! challenge, and writes nothing to the journal.
+//! The page has two parts. `Content` is what the intent asks for, and stays the same. `Standing` is how far the
+//! decision has come, and the page's script polls `live` for it. A *concern* is a point in the content that speaks
+//! against approving, such as a waived check.
+//!
+//! The console verifies the intent's proof itself, and shows every term of the text that a person signs. Loading the
+//! page opens no challenge, and writes nothing to the journal.
 
 mod call;
 mod case;
@@ -38,9 +42,9 @@ use standing::Standing;
 /// What an intent asks for. It stays the same while the page is open.
 #[derive(Default)]
 struct Content {
-    /// The heading, if the action has a better one than its headline.
+    /// The heading, such as the first line of a commit message. If it is `None`, the page uses `headline`.
     title: Option<Markup>,
-    /// Ends the line below the heading.
+    /// What is proposed. It completes the line "NAME proposes …" below the heading.
     about: Markup,
     /// What speaks against it, each in one line.
     concerns: Vec<Markup>,
@@ -54,14 +58,20 @@ pub(super) async fn show(State(context): Context, Path(digest): Path<String>) ->
     or_failure(&context, complete(async { page_of(&context, parse(&digest, "intent")?).await }))
 }
 
+/// Returns the parts of the page that change. The query says whether the page shows concerns, so that a poll need not
+/// compute the content again.
 pub(super) async fn live(State(context): Context, Path(digest): Path<String>, uri: Uri) -> Response {
     let parts = async {
         let has_concerns = Query::of(&uri).require("concerns")?;
         let client = context.current_client().await?;
-        let it = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
-        // First, so that the last update has all that ended the updates.
-        let next = it.live_address(has_concerns);
-        let parts = html! { (it.state()) (it.objections(has_concerns)) (it.verifiers()) (it.case()) (it.steps()) (it.prospect()) };
+        let standing = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
+        // Choose the next address before rendering, because the history can grow in between. If the polling for this
+        // intent ends here, this last update then shows everything that has ended it.
+        let next = standing.live_address(has_concerns);
+        let parts = html! {
+            (standing.state()) (standing.objections(has_concerns)) (standing.verifiers())
+            (standing.case()) (standing.steps()) (standing.prospect())
+        };
         Ok(update(&context, &next, parts))
     };
     complete(parts).unwrap_or_else(|it| json_problem(&it))
@@ -72,10 +82,12 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let standing = Standing::fetch(context, &client, digest).await?;
     let intent = &standing.intent;
     let in_force = client.in_force().await?;
+    // The served console hides the content of an action in a realm outside the person's scopes.
     let is_hidden = intent.action.is_external() && context.check_may_read(intent.payload.resource().realm()).is_err();
     let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
         _ if is_hidden => Content { about: html! { "an action outside your scopes" }, ..Content::default() },
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
+        // A landing or an adoption.
         (Some(range), ..) => {
             let mut change = Change::of(context, &range, &checks::judged_tests(intent, &in_force)).await;
             let since = review::since(context, intent, change.comparison.as_ref()).await;
@@ -132,6 +144,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     Ok(page(context, &title, &next, body))
 }
 
+/// The reason field and the buttons of the decision bar. Only a landing request can be sent back.
 fn controls(intent: &SovereignActionIntentV1) -> Markup {
     html! {
         @match &intent.request_optional {
@@ -148,6 +161,7 @@ fn controls(intent: &SovereignActionIntentV1) -> Markup {
     }
 }
 
+/// The content of a landing or an adoption. `checked` has the checks and their concerns.
 fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut checked: Content) -> Content {
     let is_adoption = intent.payload.land().is_none();
     if is_adoption {
@@ -174,12 +188,13 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
     }
 }
 
-/// Every line of the signed text, exactly. If there is a short text, the whole text is in a fold below it.
+/// Shows every line of the signed text, exactly. An amendment may have a `short_text`, which leaves out the unchanged
+/// rules. Then the short text comes first, and the whole text is in a collapsed section below it.
 fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option<&str>) -> Markup {
     let lines = |text: &str| {
-        let (first, rest, texts) = screen::sorted(text);
+        let (deciding_facts, other_facts, texts) = screen::sorted(text);
         html! {
-            dl { @for (name, value) in first.iter().chain(&rest) { (fact(name, value)) } }
+            dl { @for (name, value) in deciding_facts.iter().chain(&other_facts) { (fact(name, value)) } }
             @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }
         }
     };

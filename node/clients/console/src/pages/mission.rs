@@ -1,4 +1,8 @@
 //! The page of one mission, live or ended: its question, its steps, all that it has landed, and its timeline.
+//!
+//! The *question* is what persons are asked now, such as to confirm the scope or to judge the agent's claim that a step
+//! is done. A mission's *head* is the number of its last event. A *branch* of a mission is an extra step, and not a git
+//! branch. For a release, the page also shows the *candidate*: the built files, with the results of the release gates.
 
 mod run;
 mod timeline;
@@ -31,14 +35,16 @@ pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Res
     or_failure(&context, complete(page_of(&context, &id)))
 }
 
-/// Shows the new events. Once the question has changed, the page lets the person sign nothing more.
+/// Returns the parts of the page that change. The query's `head` is the last event that the page shows. If the mission
+/// has later events, the answer includes the new timeline. Once the question has changed, the answer also closes the
+/// decision bar, so that the person cannot sign for the old question.
 pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
     let parts = async {
         let number = number(&id)?;
         let head = Query::of(&uri).require::<u64>("head")?;
         let view = context.live();
         let logs = run::live_logs(&context, number).await;
-        // The result of a gate is no event of the mission.
+        // Fetch the candidate in every poll, because a release gate's result does not move the mission's head.
         let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
         let logs = html! { (logs) (release::results(candidate.as_ref())) };
         let is_page_current =
@@ -47,6 +53,8 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
             let latest = context.common.client("approver")?.mission_timeline(number).await?;
             if latest.entries.len() as u64 > head {
                 let state = fetch_state(&context.common.client("approver")?, number).await?;
+                // The question is over if the mission has ended or asks a newer question. It also counts as over if the
+                // state is older than the timeline, because then a newer question cannot be ruled out.
                 let is_over =
                     state.is_none_or(|(_, now)| now.question_head() > head || now.head < latest.entries.len() as u64);
                 let parts = html! {
@@ -58,6 +66,7 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
                 return Ok(update(&context, &live_address(&latest.report, latest.entries.len() as u64), parts));
             }
         }
+        // There are no new events, so update only the logs and what the mission waits for.
         let listed =
             view.missions.iter().flatten().find(|it| (it.summary.mission, it.summary.head) == (number.0, head));
         let wait = listed.and_then(|it| it.waiting.as_ref());
@@ -66,11 +75,12 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
     complete(parts).unwrap_or_else(|it| json_problem(&it))
 }
 
+/// Whether a step of the mission targets a release channel. Only such a mission can be a release.
 fn names_channel(report: &MissionReport) -> bool {
     report.steps.iter().any(|it| it.target.starts_with(RELEASES))
 }
 
-/// `None` if the mission is no release.
+/// Fetches the report on the mission's release candidate. `None` if the mission is not a release.
 async fn candidate(
     context: &ConsoleContext,
     number: MissionNumber,
@@ -86,6 +96,7 @@ async fn candidate(
     }
 }
 
+/// The address that the page polls next. After the mission's end, only the status strip is updated.
 fn live_address(report: &MissionReport, head: u64) -> String {
     match report.ended_at {
         Some(_) => STRIP.to_owned(),
@@ -96,10 +107,11 @@ fn live_address(report: &MissionReport, head: u64) -> String {
 async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
     let client = context.current_client().await?;
     let number = number(id)?;
-    // The question comes first. So an answer never covers an event that the timeline lacks.
+    // Fetch the question before the timeline, so that a person's answer never covers an event that the timeline lacks.
     let facts = MissionFacts::fetch(&client, number).await;
     let timeline = client.mission_timeline(number).await?;
     let report = &timeline.report;
+    // An ended mission has no question, so a failure to fetch it does not matter.
     let facts = if report.ended_at.is_none() { Some(facts?) } else { None };
     let rules = client.in_force().await?;
     let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
@@ -158,6 +170,7 @@ fn byline(report: &MissionReport) -> Markup {
     }
 }
 
+/// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished branches.
 fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
     let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed(_))).count();
     let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
@@ -176,6 +189,7 @@ fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
     others.into_iter().flatten().chain(unproven).collect()
 }
 
+/// The claim that a person is asked to judge, with the findings and the agent's note.
 fn question(next: &NextStep) -> Markup {
     html! {
         dl #question {
@@ -187,7 +201,7 @@ fn question(next: &NextStep) -> Markup {
     }
 }
 
-/// The whole diff of the mission, and what deserves a closer look in it.
+/// Returns the section with the diff of everything that the mission has landed, and the concerns about that diff.
 async fn delivery(
     context: &ConsoleContext,
     number: MissionNumber,
@@ -229,7 +243,8 @@ async fn delivery(
     (shown, concerns)
 }
 
-/// What a yes does, and who must act. A yes adds `amount` to the budget.
+/// The text in the decision bar: what a yes does, and for a stalled mission also what the other answers do. `amount` is
+/// what a yes adds to the budget, or 0 if the question is not about the budget.
 fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Markup {
     html! {
         div #prospect {
@@ -249,6 +264,7 @@ fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool
 fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool) -> Markup {
     let is_stalled = stall.is_some();
     let ends = if is_closing { vec![WAIVE_CLEANUP] } else { ENDS.to_vec() };
+    // The button for yes, and the label of the button for no.
     let (yes, no): (Option<Button>, _) = match next {
         "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
         "judge" if stall == Some(Stall::GiveUp) => (Some(("approve", "Yes, end it as failed")), Some("No")),
@@ -261,7 +277,7 @@ fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool)
     let unblock = (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
     html! {
         @match (is_stalled, no) {
-            // The script sends a field with this id also with a yes.
+            // The script sends the field `guidance` with every answer, even with a yes.
             (true, _) => (bar::reason("guidance", "Advice, or why not")),
             _ if matches!(next, "prepare" | "unready") => (bar::reason("guidance", "Why?")),
             (false, Some(_)) => (bar::reason("reason", "If not: why?")),

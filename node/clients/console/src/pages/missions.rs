@@ -1,4 +1,7 @@
-//! The list of missions: which one has the slot, which ones wait, who must act, and which ones have ended.
+//! The missions page, which lists the live missions and then the ended missions. The inbox uses the same rows.
+//!
+//! One mission at a time holds the *slot*, the right to work. Other confirmed missions wait in a queue. A mission that
+//! is not in the slot or the queue yet is a *draft*.
 
 use maud::{Markup, html};
 use redlatch_proto::v1;
@@ -21,9 +24,9 @@ impl ListedMission {
     }
 }
 
-/// Where a mission is: in the slot, in the queue, or before both.
+/// Where a mission is: in the slot, in the queue, or still a draft (`queue` is 0).
 fn place(mission: &v1::LiveMission) -> String {
-    // A draft has nothing else to prove.
+    // If a draft is proving a claim, that claim is about its readiness, because a draft has nothing else to prove.
     let proves_readiness = matches!(mission.next.as_str(), "claim" | "verify" | "judge");
     match mission.queue {
         _ if mission.has_slot => "in the slot".to_owned(),
@@ -61,7 +64,8 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
     }
 }
 
-/// Says so if the live missions are not known. If the whole view is old, the strip says that.
+/// Warns if no node has listed the live missions. Shows nothing if the whole view is stale, because the status strip
+/// reports that.
 pub(super) fn unknown(view: &LiveView) -> Markup {
     html! { @if view.missions.is_none() && view.is_current() { p.warning { "Unknown: no node has listed the missions." } } }
 }

@@ -1,4 +1,4 @@
-//! The organism: every party with its health, the agents with their grants, the persons, and the manifest.
+//! The organism page: every party with its health, the agents with their grants, the persons, and the manifest.
 
 use maud::{Markup, html};
 use redlatch_client::health::{self, Condition};
@@ -50,7 +50,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
     }
 }
 
-/// The brain's counts for each repository.
+/// The table of each repository's *garden*: the brain's counts of stale notes, broken citations and drift of blocks.
 fn gardens(all: &[RepositoryGarden]) -> Markup {
     if all.is_empty() {
         return html! { p.quiet { "Not known." } };
@@ -80,12 +80,14 @@ fn name(subject: &ClientIdentityV1) -> Markup {
     }
 }
 
-/// One row for each grant, and for each agent without one.
+/// One row for each grant, and for each agent that has no grant. The last column shows the agent's connected tool
+/// servers.
 fn agents(view: &LiveView, rules: &InForce) -> Markup {
     let mut rows = Vec::new();
     for subject in enrolled(rules) {
-        let own = rules.grants.iter().filter(|(it, _)| it.subject_id == subject.subject_id);
-        let mut grants = Vec::from_iter(own.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
+        let subject_grants = rules.grants.iter().filter(|(it, _)| it.subject_id == subject.subject_id);
+        let mut grants =
+            Vec::from_iter(subject_grants.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
         if grants.is_empty() && subject.actor_kind == ActorKind::Agent {
             grants.push([html! { "none" }, html! {}, html! {}]);
         }
@@ -133,6 +135,7 @@ fn owners(rules: &InForce) -> Markup {
     html! { @if !all.is_empty() { h2 { "Owners" } (table(["Realm", "Owned", "Must approve"], rows)) } }
 }
 
+/// The table of persons and operators. A single key is marked as doubtful, because losing it locks the person out.
 fn persons(rules: &InForce) -> Markup {
     let persons = enrolled(rules).filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
     let rows = persons.map(|person| {

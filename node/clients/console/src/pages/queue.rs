@@ -1,4 +1,5 @@
-//! The landing queue: the requests of each branch, what each waits for, and the form that takes one out.
+//! The page of the landing queue: the requests of each branch, what each request waits for, and a form with which a
+//! person takes a request out of the queue.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let mut commits = BTreeMap::<_, Vec<_>>::new();
     for (it, head) in entries.iter().zip(&heads) {
         branches.entry((&it.repository, &it.r#ref)).or_default().push(it);
+        // `true` asks to fetch a missing commit, so that a later update can show the first line of its message.
         commits.entry(&*it.repository).or_default().push((&head[..], true));
     }
     let subjects = Subjects::of_commits(context, commits).await;

@@ -1,4 +1,5 @@
-//! The gates, the review and the files of a release, for the pages of its mission and of its promotions.
+//! The gates, the review and the files of a release, for the pages of its mission and of its promotions. A *gate* here
+//! is a named test of the release's files, and not the git gate.
 
 use maud::{Markup, html};
 use redlatch_client::Failure;
@@ -9,7 +10,8 @@ use super::actions::state;
 use crate::change;
 use crate::html::{Tone, badge, list, plain, problem, quoted, short_id, spaced, table};
 
-/// All results, as a node reports them.
+/// The section with all results, as a node reports them. Empty if `report` is `None`, which means that there is no
+/// release.
 pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup {
     html! {
         @if let Some(report) = report {
@@ -24,7 +26,8 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup
     }
 }
 
-/// The gates that have failed, and those that will never run.
+/// What speaks against the release: each gate or review that has failed, and those that are not required and so never
+/// run.
 pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
     let results = || report.gates.iter().chain([&report.review]);
     let failed = results().filter(|it| it.state == GateState::Failed.word());
@@ -38,14 +41,15 @@ pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
 fn gates(report: &ReleaseReport) -> Markup {
     let results = report.gates.iter().chain([&report.review]);
     let rows = results.map(|it| result(it, &report.manifest));
-    let last = [
+    let final_gate_row = [
         html! { strong { (plain(&report.final_gate)) } span.about { "needs every release gate, and both channels" } },
         if report.is_final_gate_claimed { badge(Tone::Good, "claimed") } else { badge(Tone::Plain, "not claimed") },
         html! { "in " @if report.channels.is_empty() { "no channel" } @else { (list(&report.channels)) } },
     ];
-    html! { div #gates { (table(["Gate", "Result", "Details"], rows.chain([last]))) } }
+    html! { div #gates { (table(["Gate", "Result", "Details"], rows.chain([final_gate_row]))) } }
 }
 
+/// The table row of one gate or of the review: its name, its state, and its log and findings.
 fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
     let by = html! { @if it.by.is_some() { "by " (plain(it.signer())) } };
     let log = it.log_digest.as_ref().and_then(|it| it.parse().ok());

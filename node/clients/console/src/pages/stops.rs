@@ -1,4 +1,8 @@
-//! The stops: who has stopped what, why and when, what was undone, and the way back.
+//! The stops page: who has stopped what, why and when, and what was undone. Other pages use its banner and its cards.
+//!
+//! A *ground* is the journal's numbered entry for a stop that is in force. A stop is *complete* once the actuator has
+//! carried it out. The *way back* is two proposals: the reset, which ends the stop and lowers the grants that it
+//! covers, and then the return of those grants.
 
 use maud::{Markup, html};
 use redlatch_client::answer::View;
@@ -29,6 +33,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
         div #live {
             @match view.condition() {
                 Condition::Running | Condition::Degraded => p.empty { "Nothing is stopped." },
+                // Outages of single repositories do not hide a stop.
                 Condition::Unavailable if view.alarms().iter().all(|it| !it.repository.is_empty()) => p.empty { "Nothing is stopped." },
                 Condition::Unknown | Condition::Unavailable => p.warning { "The console cannot tell what is stopped now." },
                 Condition::Stopped => (progress(&view)),
@@ -64,7 +69,8 @@ pub(super) fn banner(view: &LiveView) -> Markup {
     }
 }
 
-/// What nodes, sentinel and actuator report beyond the grounds: a stop that is not complete, or not in the journal yet.
+/// Shows what nodes, sentinel and actuator report about stops in progress: a stop that is not complete or not in the
+/// journal yet, what the actuator blocks, and unfinished rollbacks.
 fn progress(view: &LiveView) -> Markup {
     let lines = view.status.stops.iter().filter(|it| view.stops.is_empty() || is_pending(it));
     html! {
@@ -89,7 +95,8 @@ fn is_pending(line: &str) -> bool {
     line.starts_with("latch ") && !line.contains("(terminal)")
 }
 
-/// The completion of a stop voids all proposals, so a reset must wait for it.
+/// Whether the status lists every ground, and no stop is still in progress. A reset must wait until then, because the
+/// completion of a stop voids all proposals.
 fn are_stops_complete(view: &LiveView, rules: &InForce) -> bool {
     let lines = &view.status.stops;
     let is_listed = |number| lines.iter().any(|it| it.starts_with(&format!("freeze {number} ")));
@@ -110,6 +117,7 @@ pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
     })
 }
 
+/// Who has ordered the stop: a person or operator, the root, or the sentinel by itself.
 fn author(view: &LiveView, stop: &Stop) -> Markup {
     let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
     let officer = stop.red.as_ref().and_then(|red| subjects.find(|subject| red.is_ordered_by(subject)));
@@ -124,10 +132,10 @@ fn author(view: &LiveView, stop: &Stop) -> Markup {
 
 /// Everything about one stop.
 pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Markup {
-    let mut hit = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
+    let mut affected = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
     // The actions that the stop has only prevented come last.
-    hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
-    let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());
+    affected.sort_by_key(|it| it.outcome == Outcome::Stopped);
+    let listed = Vec::from_iter(affected.iter().copied().take(ACTIONS_MAX).cloned());
     let measures = stop.verbs.iter().map(|it| match it {
         NegativeVerb::Freeze => "blocks all that it covers",
         NegativeVerb::FenceEpoch => "voids all unused permissions",
@@ -153,23 +161,23 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
                     }))
                 }
             }
-            @if !hit.is_empty() {
+            @if !affected.is_empty() {
                 h3 { "What it has undone or prevented" }
                 (actions::table(context, &Subjects::default(), &listed))
-                @if hit.len() > ACTIONS_MAX { p { "The history lists " (hit.len() - ACTIONS_MAX) " more." } }
+                @if affected.len() > ACTIONS_MAX { p { "The history lists " (affected.len() - ACTIONS_MAX) " more." } }
             }
             @if stop.reset.is_some() { (reverts(&listed, &index.actions)) }
         }
     }
 }
 
-/// For each landing whose rollback has failed, the command that reverts it, or the landing that has closed the order. The
-/// nodes list such a rollback only until the reset.
-fn reverts(hit: &[Action], all: &[Action]) -> Markup {
-    let closing = |buried| all.iter().find(|it| it.closes == Some(buried) && it.outcome == Outcome::Done);
-    let buried = hit.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
+/// For each landing whose rollback has failed, the command that reverts it, or the landing that has closed the order.
+/// This uses the index of the history, because the nodes list such a rollback only until the reset.
+fn reverts(affected: &[Action], all: &[Action]) -> Markup {
+    let closing = |intent| all.iter().find(|it| it.closes == Some(intent) && it.outcome == Outcome::Done);
+    let not_undone = affected.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
     html! {
-        @for it in buried {
+        @for it in not_undone {
             p {
                 @if let Some(closing) = closing(it.intent) {
                     "Persons have reverted or kept the work of intent " (short_id(it.intent)) " with intent " (short_id(closing.intent)) "."
@@ -193,7 +201,8 @@ fn scope(context: &ConsoleContext, scope: &RedScope) -> Markup {
     }
 }
 
-/// The next proposal: first the reset, then the return of the grants.
+/// The form for the next proposal: the reset while a stop is in force, and afterwards the return of the grants. Empty
+/// on the shared page.
 fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
     let Some(rules) = view.rules.as_ref().filter(|_| !context.shows_only) else {
         return html! {};

@@ -1,10 +1,15 @@
-//! The login and the logout, and the check of the session before every page.
+//! The login and the logout of the served console, and the check of the session before every page.
+//!
+//! A login takes two requests. The first gets a *ticket*, from which the challenge for the passkey is derived. The
+//! second sends the ticket back with the passkey's signature.
 //!
 //! ```text
 //!   POST /login/question   ticket, and options for the browser
 //!   POST /login/answer     ticket and signature ─▶ cookie
-//!   any other address      no session: the login, at that address, so no link can choose a redirect
+//!   any other address      the person's page, or the login page if there is no session
 //! ```
+//!
+//! The login page appears at the requested address. So a login needs no redirect, whose target a link could choose.
 //!
 //! A login asks no node, and uses the rules that the console has read last. So a person can stop during an outage.
 
@@ -35,7 +40,8 @@ use crate::ceremony::{SignedByBrowser, signature_options};
 use crate::guard::{cookies, has_token, is_change};
 use crate::page::{bare_page, json_answer, json_problem, read_json};
 
-/// With this prefix, a browser lets no other host of the domain set the cookie.
+/// The name of the session cookie. With the prefix `__Host-`, a browser lets no other host of the domain set the
+/// cookie.
 const COOKIE: &str = "__Host-redlatch";
 
 /// Makes the pages of a person, with the token for their scripts.
@@ -74,6 +80,7 @@ impl Login {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The seconds since the console has started. Tickets and sessions use this clock.
     fn now(&self) -> u64 {
         self.started.elapsed().as_secs()
     }
@@ -91,7 +98,8 @@ impl Login {
         Ok(rules)
     }
 
-    /// The options name no passkey, so an unknown caller learns nothing about the persons.
+    /// Returns a new ticket, and the options for the browser. The options name no passkey, so an unknown caller learns
+    /// nothing about the persons.
     fn question(&self) -> Result<Value, Failure> {
         let rules = self.rules()?;
         let origin = self.context.origin.as_str();
@@ -106,7 +114,7 @@ impl Login {
         Ok(json!({ "ticket": ticket, "options": options }))
     }
 
-    /// Returns the cookie of a new session.
+    /// Checks the signed ticket in the request's body, and opens a session. Returns the value of the session's cookie.
     fn log_in(&self, body: &[u8]) -> Result<String, Failure> {
         let attempt: Attempt = read_json(body)
             .map_err(|_| Failure::new(ExitCode::Refused, "the login cannot be read").hint("load the page again"))?;
@@ -137,6 +145,8 @@ async fn answer(State(login): State<Arc<Login>>, body: Bytes) -> Response {
     }
 }
 
+/// Handles every request outside the login. With a valid session, passes the request to that person's pages, or logs
+/// out.
 async fn in_session(State(login): State<Arc<Login>>, request: Request) -> Response {
     let Some(session) = login.session(request.headers()) else {
         return login_page();
@@ -154,7 +164,8 @@ async fn in_session(State(login): State<Arc<Login>>, request: Request) -> Respon
     response
 }
 
-/// With `Lax`, a link in a chat opens its page. That is safe, because no GET changes anything.
+/// A response that sets the session cookie, or deletes it if `seconds` is 0. With `SameSite=Lax`, the browser also
+/// sends the cookie when the person follows a link from a chat. That is safe, because no GET changes anything.
 fn set_cookie(value: &str, seconds: u64) -> Response {
     let cookie = format!("{COOKIE}={value}; Secure; HttpOnly; SameSite=Lax; Path=/; Max-Age={seconds}");
     ([(header::SET_COOKIE, cookie)], json_answer(Ok(json!({})))).into_response()

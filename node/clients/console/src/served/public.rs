@@ -1,8 +1,11 @@
 //! The rules for every request to the served console, with or without a login.
 //!
-//! Only refused requests count against the rate. Over the limit, each attempt waits before the console checks it, so the
-//! number of connections bounds the checks in a second. A valid attempt still passes, because a lockout would let a
-//! caller keep the persons at its address from a stop.
+//! A request must name the console's own host, and a request that changes something must come from its own origin.
+//!
+//! An *attempt* is a request that tries to log in or to use an invitation. The console counts the refused requests of
+//! each IP address. Once an address is over the limit, each of its attempts waits before the console checks it. So the
+//! number of connections bounds the checks in a second. A valid attempt still succeeds. With a lockout, an attacker
+//! could keep persons who share the attacker's IP address from ordering a stop.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use redlatch_terminal::serving::refusals::{REFUSALS_MAX, RefusalLog, WINDOW, met
 use crate::guard::{BODY_BYTES_MAX, RESPONSE_HEADERS, Refused, is_change, is_own_host, is_own_origin};
 use crate::page::json_problem;
 
-/// Browsers refuse plain HTTP at this name for a year, and no other site can embed an answer.
+/// With these headers, browsers refuse plain HTTP to this host for a year, and no other site can embed a response.
 const PUBLIC_HEADERS: [(&str, &str); 2] =
     [("strict-transport-security", "max-age=31536000"), ("cross-origin-resource-policy", "same-origin")];
 
@@ -29,7 +32,8 @@ const ATTEMPT_PATHS: [&str; 2] = ["/login/answer", "/join/"];
 /// How long each attempt of an address over the limit waits.
 pub(super) const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
-/// Marks an answer to a person with a session. If the journal refuses that person, it does not count against the rate.
+/// Marks a response to a person who has a session. Such a response never counts against the rate limit, even if it is a
+/// refusal, for example by the journal.
 #[derive(Clone)]
 pub(super) struct LoggedIn;
 
@@ -45,7 +49,7 @@ pub(super) fn protect(routes: Router, origin: String) -> Router {
 }
 
 async fn answer(State(guard): State<Arc<PublicGuard>>, request: Request, next: Next) -> Response {
-    let asked = method_and_path(&request);
+    let request_line = method_and_path(&request);
     let peer = request.extensions().get::<IpAddr>().copied();
     let is_attempt = ATTEMPT_PATHS.iter().any(|it| request.uri().path().starts_with(*it));
     if is_attempt && guard.refusals.is_over_limit(peer) {
@@ -60,7 +64,7 @@ async fn answer(State(guard): State<Arc<PublicGuard>>, request: Request, next: N
     };
     if response.status() == StatusCode::FORBIDDEN && response.extensions().get::<LoggedIn>().is_none() {
         let cause = response.extensions().get::<Failure>().map_or("not allowed", |it| it.text.as_str());
-        if guard.refusals.record(&asked, peer, &redlatch_client::escape::value(cause)) > REFUSALS_MAX {
+        if guard.refusals.record(&request_line, peer, &redlatch_client::escape::value(cause)) > REFUSALS_MAX {
             *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
             response.headers_mut().insert(header::RETRY_AFTER, WINDOW.as_secs().into());
         }

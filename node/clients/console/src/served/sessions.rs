@@ -1,7 +1,9 @@
 //! Checks logins, and keeps the sessions in memory. Times are seconds since the console has started.
 //!
-//! A login signs the HMAC of a ticket under a secret of this process. So the console stores nothing for an unknown
-//! caller, and no caller can make a login sign the challenge of an approval.
+//! `login.rs` gives a *ticket*, a time and a random number, to each caller who wants to log in. The passkey signs a
+//! challenge that is the HMAC of the ticket under a secret of this process. The console can compute that challenge
+//! again from the returned ticket, so it stores nothing for an unknown caller. And no caller can choose the challenge,
+//! so a login never signs the challenge of an approval.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +45,7 @@ impl Ticket {
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) cookie: String,
-    /// What scripts send back with each change.
+    /// The secret that a page's scripts send back with each POST, so that other sites cannot forge the request.
     pub(super) token: String,
     pub(super) pages: Router,
     person: SubjectId,
@@ -55,9 +57,9 @@ pub(super) struct Session {
 pub(super) struct Sessions {
     origin: String,
     secret: Digest,
-    /// The challenges of recent logins, each with its time of issue.
+    /// The challenges of recent successful logins, each with its time of issue. They cannot be used again.
     spent: BTreeMap<Digest, u64>,
-    /// The oldest first.
+    /// The open sessions, the oldest first.
     open: Vec<Session>,
 }
 
@@ -99,6 +101,7 @@ impl Sessions {
         Ok(key)
     }
 
+    /// The passkey that has signed the challenge. `None` if the signature is invalid, or if the passkey may not log in.
     fn signer<'a>(&self, rules: &'a InForce, challenge: &Digest, assertion: &Assertion<'_>) -> Option<&'a HumanKeyV1> {
         let key = rules.human_keys.iter().find(|it| it.credential_id.0 == assertion.credential_id)?;
         let public_key = CredentialKey::from_cose(&key.public_key.0).ok()?;
@@ -113,7 +116,8 @@ impl Sessions {
         webauthn::verify(&credential, challenge, assertion).is_ok().then_some(key)
     }
 
-    /// The relying party of a passkey that may log in now.
+    /// The passkey's relying party (its site). `None` if the passkey may not log in now: its person is not enrolled, or
+    /// the key is not usable, or it does not work at this origin.
     fn site_of<'a>(&self, rules: &'a InForce, key: &HumanKeyV1) -> Option<&'a str> {
         let is_enrolled =
             rules.subjects.iter().any(|it| it.subject_id == key.subject_id && it.revoked_at_optional.is_none());
@@ -122,9 +126,9 @@ impl Sessions {
 
     /// Opens a session. Returns the value of its cookie.
     pub(super) fn open(&mut self, key: &HumanKeyV1, token: String, pages: Router, now: u64) -> String {
-        let is_own = |it: &Session| it.person == key.subject_id;
-        if self.open.iter().filter(|it| is_own(it)).count() >= SESSIONS_PER_PERSON_MAX
-            && let Some(oldest) = self.open.iter().position(is_own)
+        let is_same_person = |it: &Session| it.person == key.subject_id;
+        if self.open.iter().filter(|it| is_same_person(it)).count() >= SESSIONS_PER_PERSON_MAX
+            && let Some(oldest) = self.open.iter().position(is_same_person)
         {
             self.open.remove(oldest);
         }

@@ -1,4 +1,8 @@
-//! Edits the text of a host's file, and keeps the rest of it. Without a command, an edit removes what it would add.
+//! The text edits of `redlatch attach`. Each edit changes redlatch's entry in one settings file of a *host* (the
+//! program that runs an agent), and keeps the rest of the file, including comments.
+//!
+//! The parameter `command` is the command line that starts `redlatch` as the agent. With `Some`, an edit adds or
+//! updates the entry. With `None`, it removes the entry.
 
 use jsonc_parser::ParseOptions;
 use jsonc_parser::cst::{CstInputValue, CstObject, CstRootNode};
@@ -22,6 +26,7 @@ pub(super) fn as_saved(saved: &str, edit: impl FnOnce(&str) -> Result<String, St
     Ok(format!("{mark}{edited}"))
 }
 
+/// Adds or updates redlatch's instruction between the lines `BEGIN` and `END`, or removes it unless `is_wanted`.
 pub(super) fn instruction(text: &str, is_wanted: bool) -> Result<String, String> {
     let block = format!("{BEGIN}\n{INSTRUCTION}\n{END}");
     let Some((before, rest)) = text.split_once(BEGIN) else {
@@ -39,11 +44,13 @@ pub(super) fn instruction(text: &str, is_wanted: bool) -> Result<String, String>
     })
 }
 
+/// Whether the text has redlatch's MCP server. It has the server if removing the server would change the text.
 pub(super) fn has_server(host: Host, text: &str) -> bool {
     let removed = as_saved(text, |text| server(host, text, None));
     removed.is_ok_and(|it| it != text)
 }
 
+/// Adds, updates or removes redlatch's MCP server. Codex has a TOML file, and the other hosts have JSON.
 pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
     let entry = command
         .and_then(<[String]>::split_first)
@@ -53,15 +60,15 @@ pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Resu
     }
     edit_json(text, |root| {
         let Some((program, arguments)) = entry else {
-            let Some(own) = root.object_value("mcpServers").and_then(|servers| servers.get(NAME)) else {
+            let Some(member) = root.object_value("mcpServers").and_then(|servers| servers.get(NAME)) else {
                 return Ok(false);
             };
-            own.remove();
+            member.remove();
             return Ok(remove_if_empty(root, "mcpServers"));
         };
-        let own = object(&object(root, "mcpServers")?, NAME)?;
-        set(&own, "command", &json!(program));
-        set(&own, "args", &json!(arguments));
+        let settings = object(&object(root, "mcpServers")?, NAME)?;
+        set(&settings, "command", &json!(program));
+        set(&settings, "args", &json!(arguments));
         Ok(false)
     })
 }
@@ -80,13 +87,15 @@ fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<Stri
     if !servers.contains_key(NAME) {
         servers.insert(NAME, Item::Table(Table::new()));
     }
-    let own = servers.get_mut(NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
-    own["command"] = value(program);
-    own["args"] = value(Array::from_iter(arguments));
+    let settings =
+        servers.get_mut(NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
+    settings["command"] = value(program);
+    settings["args"] = value(Array::from_iter(arguments));
     Ok(document.to_string())
 }
 
-/// How the hook's command ends. A missing or crashed program blocks the call too.
+/// The end of the hook's command line, by which `has_hook` recognises the hook. Exit code 2 blocks the tool call, so
+/// with `|| exit 2` a missing or crashed program blocks the call too.
 fn hook_ending(host: Host) -> String {
     format!(" hook {} || exit 2", host.layout().name)
 }
@@ -95,6 +104,7 @@ pub(super) fn has_hook(host: Host, text: &str) -> bool {
     text.contains(&hook_ending(host))
 }
 
+/// Adds, updates or removes redlatch's hook, for each of the host's events before a tool call.
 pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
     let line = command.map(|words| {
         let quoted = Vec::from_iter(words.iter().map(|word| shell_word(word)));
@@ -111,18 +121,19 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
         let hooks = object(root, "hooks")?;
         for event in host.layout().events {
             let list = hooks.array_value_or_create(event).ok_or(format!("`{event}` is not a list"))?;
+            // Leave the list alone if it already has exactly the wanted entry.
             if entry.is_some() && list.elements().iter().any(|it| it.to_serde_value() == entry) {
                 continue;
             }
             for group in list.elements().into_iter().filter(|it| has_hook(host, &it.to_string())) {
-                // Users may have added hooks of their own to the group.
+                // Remove the old entry. Users may have added hooks of their own to its group, and those must stay.
                 let members = group.as_object().and_then(|it| it.array_value("hooks")).map(|it| it.elements());
-                let (own, others): (Vec<_>, Vec<_>) =
+                let (redlatch_hooks, others): (Vec<_>, Vec<_>) =
                     members.into_iter().flatten().partition(|it| has_hook(host, &it.to_string()));
-                if others.is_empty() { group.remove() } else { own.into_iter().for_each(|it| it.remove()) }
+                if others.is_empty() { group.remove() } else { redlatch_hooks.into_iter().for_each(|it| it.remove()) }
             }
             if let Some(entry) = &entry {
-                list.append(input(entry));
+                list.append(cst_value(entry));
             }
             remove_if_empty(&hooks, event);
         }
@@ -130,7 +141,11 @@ pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result
     })
 }
 
-/// `edit` returns whether it has removed a member of the root. A file without any other content then becomes empty.
+/// Applies `edit` to the root object of a JSON text, and returns the new text. Returns the old text if no value
+/// changed.
+///
+/// `edit` returns whether it has removed a member of the root. If it has, and the file is left without real content,
+/// the result is empty, so that the caller deletes the file.
 fn edit_json(text: &str, edit: impl FnOnce(&CstObject) -> Result<bool, String>) -> Result<String, String> {
     let options = ParseOptions {
         allow_loose_object_property_names: false,
@@ -143,6 +158,7 @@ fn edit_json(text: &str, edit: impl FnOnce(&CstObject) -> Result<bool, String>) 
     let has_removed = edit(&document.object_value_or_create().ok_or("it is not a JSON object")?)?;
     let edited = document.to_string();
     let bare: String = edited.split_whitespace().collect();
+    // Cursor's `version` alone is no real content.
     let is_bare = matches!(bare.as_str(), "{}" | r#"{"version":1}"#);
     if is_bare && has_removed {
         return Ok(String::new());
@@ -163,12 +179,12 @@ fn object(parent: &CstObject, name: &str) -> Result<CstObject, String> {
 fn set(object: &CstObject, name: &str, new: &Value) {
     match object.get(name) {
         Some(member) if member.value().and_then(|it| it.to_serde_value()).as_ref() == Some(new) => {}
-        Some(member) => member.set_value(input(new)),
-        None => drop(object.append(name, input(new))),
+        Some(member) => member.set_value(cst_value(new)),
+        None => drop(object.append(name, cst_value(new))),
     }
 }
 
-/// Removes a list or an object that has no content and no comment.
+/// Removes the member `name` if it is a list or an object without content and comments. Returns whether it was removed.
 fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
     let is_empty = |text: String| text.chars().all(|it| it.is_whitespace() || "{}[]".contains(it));
     if let Some(member) = parent.get(name)
@@ -180,15 +196,15 @@ fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
     false
 }
 
-fn input(value: &Value) -> CstInputValue {
+fn cst_value(value: &Value) -> CstInputValue {
     match value {
         Value::Null => CstInputValue::Null,
         Value::Bool(it) => CstInputValue::Bool(*it),
         Value::Number(it) => CstInputValue::Number(it.to_string()),
         Value::String(it) => CstInputValue::String(it.clone()),
-        Value::Array(it) => CstInputValue::Array(it.iter().map(input).collect()),
+        Value::Array(it) => CstInputValue::Array(it.iter().map(cst_value).collect()),
         Value::Object(members) => {
-            CstInputValue::Object(members.iter().map(|(name, it)| (name.clone(), input(it))).collect())
+            CstInputValue::Object(members.iter().map(|(name, it)| (name.clone(), cst_value(it))).collect())
         }
     }
 }

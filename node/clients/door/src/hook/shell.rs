@@ -1,6 +1,9 @@
-//! Finds the git commands in a shell script. Quoted text and here-documents are data, unless a shell gets them.
+//! Finds the git commands in a shell script, so that `redlatch hook` can block a push to a protected branch.
 //!
-//! This is no complete shell: it expands no variable, and reads no file.
+//! Quoted text and here-documents are data, so `echo "git push"` has no git command. But text that is passed to a shell
+//! is code, and is searched as a script too: `sh -c "git push"`, or `echo "git push" | sh`.
+//!
+//! This is not a complete shell: it expands no variable, and reads no file.
 
 /// How deeply scripts and substitutions may contain each other.
 const DEPTH_MAX: usize = 32;
@@ -23,21 +26,26 @@ struct Command {
     inputs: Vec<String>,
     /// The files of its redirections.
     files: Vec<String>,
-    /// The command that gets its output, through a pipe or a substitution.
+    /// The index of the command that receives this command's output, through a pipe or a substitution.
     consumer: Option<usize>,
 }
 
 /// A here-document that begins on the next line.
 struct HereDocument {
+    /// The index of the command that reads it.
     command: usize,
     delimiter: String,
+    /// Whether the delimiter is quoted, which turns off substitutions in the body.
     is_literal: bool,
 }
 
 #[derive(Default)]
 struct Parser<'a> {
+    /// The text that is not read yet.
     rest: &'a str,
+    /// All commands so far. The parser's methods refer to a command by its index in this list.
     commands: Vec<Command>,
+    /// The here-documents whose bodies follow the current line.
     pending: Vec<HereDocument>,
     depth: usize,
 }
@@ -48,10 +56,12 @@ pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>
     parser.list(None)?;
     let commands = parser.commands;
     let mut found = Vec::new();
-    let run = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
-    let executed_files = Vec::from_iter(run.map(|it| file_name(it)));
+    // The files that this script may execute: each command's program, and each word that it passes to a shell.
+    let executed = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
+    let executed_files = Vec::from_iter(executed.map(|it| file_name(it)));
     for command in &commands {
-        // A shell gets the command's text, directly or in a file that this script runs.
+        // The command's text is code if the command, or a later command that receives its output, starts a shell or
+        // redirects to a file that this script executes.
         let mut consumers = std::iter::successors(Some(command), |it| commands.get(it.consumer?));
         let is_code = consumers.any(|consumer| {
             consumer.scripts().is_some() || consumer.files.iter().any(|file| executed_files.contains(&file_name(file)))
@@ -74,6 +84,7 @@ fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
+/// Whether the word, without its folder, is one of the space-separated `names`.
 fn is_among(names: &str, word: &str) -> bool {
     names.split(' ').any(|it| it == file_name(word))
 }
@@ -84,12 +95,15 @@ impl Command {
         at == 0 || is_among(WRAPPERS, &self.words[0])
     }
 
-    /// The words that a shell gets. `None` if the command starts no shell.
+    /// The words that this command passes to a shell, each of which may be a script. `None` if the command starts no
+    /// shell.
     fn scripts(&self) -> Option<&[String]> {
         let starts_shell = |(at, word): (usize, &String)| {
+            // The next word is an option such as `-c` or `-lc`.
             let has_script = self.words.get(at + 1).is_some_and(|it| it.starts_with('-') && it.ends_with('c'));
             match word.as_str() {
                 "." | "source" => at == 0,
+                // `git submodule foreach` and `git rebase --exec` run their argument in a shell.
                 "foreach" | "--exec" | "-x" => file_name(&self.words[0]) == "git",
                 _ => is_among(SHELLS, word) && (has_script || self.starts(at)),
             }
@@ -121,12 +135,14 @@ impl<'a> Parser<'a> {
         text
     }
 
+    /// Adds an empty command, and returns its index.
     fn begin(&mut self, consumer: Option<usize>) -> usize {
         self.commands.push(Command { consumer, ..Command::default() });
         self.commands.len() - 1
     }
 
-    /// Reads commands up to the end, or up to the parenthesis that closes a part of the command `outer`.
+    /// Reads a list of commands up to the end of the text. If `outer` is given, the list is a subshell or a
+    /// substitution within that command, and also ends at its closing parenthesis.
     fn list(&mut self, outer: Option<usize>) -> Result<(), TooDeep> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
@@ -136,6 +152,7 @@ impl<'a> Parser<'a> {
         let mut open_cases = 0;
         loop {
             while self.skip(" ") || self.skip("\t") || self.skip("\r") || self.skip("\\\n") {}
+            // A redirection may begin with the number of a file descriptor, as in `2>`.
             let operator = self.rest.trim_start_matches(|it: char| it.is_ascii_digit());
             let may_close = outer.is_some() && open_cases <= 0;
             if self.rest.is_empty() || (may_close && self.skip(")")) {
@@ -162,10 +179,10 @@ impl<'a> Parser<'a> {
                 let word = self.word(current)?;
                 let words = &mut self.commands[current].words;
                 if words.is_empty() {
-                    // Within `case`, a parenthesis ends a pattern.
+                    // Count the open `case` statements, in which `)` ends a pattern, and not this list.
                     open_cases += i32::from(word == "case") - i32::from(word == "esac");
                 }
-                // Assignments come before the program.
+                // Drop assignments such as `A=1` before the program, so that the program is the first word.
                 if !words.is_empty() || !word.contains('=') {
                     words.push(word);
                 }
@@ -173,6 +190,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Reads one redirection of the command: a here-string, the start of a here-document, or a file.
     fn redirection(&mut self, command: usize) -> Result<(), TooDeep> {
         let operator = ["<<<", "<<-", "<<"].into_iter().find(|it| self.skip(it));
         self.rest = self.rest.trim_start_matches(['<', '>', '&', '|']).trim_start_matches([' ', '\t']);
@@ -188,11 +206,13 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
+    /// Reads the bodies of the pending here-documents. Called at the start of a line.
     fn here_documents(&mut self) -> Result<(), TooDeep> {
         for HereDocument { command, delimiter, is_literal } in std::mem::take(&mut self.pending) {
             let lines = self.rest.split_inclusive('\n').take_while(|it| it.trim() != delimiter);
             let (body, rest) = self.rest.split_at(lines.map(str::len).sum());
-            // Without its last line, `<<` may be a shift of a number. The lines then count as commands.
+            // If the delimiter never appears, `<<` may have been an arithmetic shift. Then leave the lines unread, so
+            // that they are parsed as commands.
             if !rest.is_empty() {
                 self.rest = body;
                 let text = if is_literal { body.to_owned() } else { self.quoted(command, None)? };
@@ -204,6 +224,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
+    /// Reads one word of the command, and returns it without quotes and escapes.
     fn word(&mut self, command: usize) -> Result<String, TooDeep> {
         let mut word = String::new();
         while !self.rest.starts_with([' ', '\t', '\r', '\n', ';', '&', '|', '(', ')', '<', '>'])
@@ -220,7 +241,8 @@ impl<'a> Parser<'a> {
         Ok(word)
     }
 
-    /// Reads text in which only escapes and substitutions have a meaning.
+    /// Reads text in which only escapes and substitutions have a meaning, up to the quote `end`. Without `end`, reads
+    /// all the remaining text.
     fn quoted(&mut self, command: usize, end: Option<char>) -> Result<String, TooDeep> {
         let mut text = String::new();
         while let Some(first) = self.take().filter(|it| Some(*it) != end) {

@@ -1,13 +1,14 @@
-//! Shortens the digests in an answer, because each whole one costs a model about 40 tokens.
+//! Shortens the digests in the answers of the MCP server, because each full digest costs a model about 40 tokens.
 //!
-//! Intents, requests and logs stay whole. A lookup of their first digits reads the whole journal or needs the commit,
-//! and an action's argument needs all digits. Source, logs, outputs and receipts are never changed.
+//! The digests of intents, requests and logs keep all their digits, because the agent passes them back to tools.
+//! Looking up a shortened digest would read the whole journal or need the commit, and the argument of a guarded action
+//! needs all digits. The texts of source files, logs, outputs and receipts are never changed.
 
 use serde_json::Value;
 
-/// How many digits remain. No sign follows them, so git accepts a shortened commit.
+/// How many digits remain. No ellipsis follows them, so that git accepts a shortened commit id.
 const DIGITS: usize = 12;
-/// The members whose digest no tool takes as an argument.
+/// The JSON members whose digests are shortened. No tool takes these digests as an argument.
 const MEMBERS: &str = "authority capability chain challenge constitution digest effect_key event_id execution_id \
     group_key job manifest_sha256 organism organism_id output_digest public_key_package resource root scope snapshot \
     transaction";
@@ -17,7 +18,8 @@ pub(super) fn shorten(data: &mut Value) {
     match data {
         Value::Array(items) => items.iter_mut().for_each(shorten),
         Value::Object(members) => {
-            // Each anchor of the brain repeats its commit.
+            // An object with `lines` is an anchor: a place in a file that the brain cites. Each anchor repeats the
+            // commit's id, so shorten that too.
             let is_anchor = members.contains_key("lines");
             for (name, value) in members {
                 let may_shorten = MEMBERS.split(' ').any(|it| it == name) || (is_anchor && name == "commit");

@@ -1,4 +1,9 @@
-//! An action as a case: the verdicts of reviewers, and a person's mark that it was wrong.
+//! The part of an intent's page that concerns track records: the verdicts of reviewers, and the form with which a
+//! person marks the action as wrong.
+//!
+//! A *case* is an action that persons have decided, counted for the agent and for its reviewers. A reviewer *seals* its
+//! verdict by recording only a hash before any person answers, and reveals the verdict after the decision. So the
+//! verdict cannot influence the persons with whose decision it is compared.
 
 use maud::{Markup, html};
 use redlatch_types::SubjectId;
@@ -7,14 +12,15 @@ use redlatch_types::records::ReviewVerdict;
 use crate::history::index::Action;
 use crate::html::{Tone, badge, plain, quoted, row, short_id};
 
-/// `expected` are the reviewers that can still seal. No sealed verdict is shown before the decision, whatever a node
-/// has sent.
+/// The row with the reviewers' verdicts, or nothing if there is nothing to show. `expected` are the reviewers that can
+/// still seal a verdict. A sealed verdict stays hidden while the intent is undecided, even if a node has sent it.
 pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Markup {
-    let shown = |it: ReviewVerdict| badge(if it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word());
+    let verdict_badge =
+        |it: ReviewVerdict| badge(if it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word());
     let lines = html! {
         @if let Some(it) = &action.run_verdict {
             div {
-                strong { (plain(&it.reviewer)) } " " (shown(it.answer.verdict)) " on the run's commit " (short_id(hex::encode(&it.commit.0)))
+                strong { (plain(&it.reviewer)) } " " (verdict_badge(it.answer.verdict)) " on the run's commit " (short_id(hex::encode(&it.commit.0)))
                 @for text in it.answer.summary.as_str().lines().chain(it.answer.findings.iter().map(|it| it.as_str())) {
                     @if !text.is_empty() { div.finding { (quoted(text)) } }
                 }
@@ -24,7 +30,7 @@ pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: b
             div {
                 strong { (plain(reviewer)) } " "
                 @match verdict.as_ref().filter(|_| !is_undecided) {
-                    Some((it, summary)) => { (shown(*it)) " " (quoted(summary)) }
+                    Some((it, summary)) => { (verdict_badge(*it)) " " (quoted(summary)) }
                     None => { (badge(Tone::Plain, "sealed")) " Only the reviewer knows its verdict, and shows it after the decision." }
                 }
             }

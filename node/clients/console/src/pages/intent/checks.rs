@@ -1,4 +1,8 @@
-//! The checks of a landing, each with its log. A result counts only if an enrolled runner has signed it for this commit.
+//! The checks on the page of a landing, each with its log, and the concerns that they raise.
+//!
+//! A *try* is one execution of a check, and its result is a gate receipt. The page trusts a result only if an enrolled
+//! runner has signed it for this commit. A *named check* is one that the constitution defines. A *note* is a remark in
+//! the intent, for example that the change weakens a test.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +23,15 @@ use crate::pages::actions::state;
 
 /// One try of a check.
 struct Run {
-    /// The digest by which an intent names it as evidence.
+    /// The digest of the signed receipt. An intent lists this digest as evidence.
     digest: Digest,
     receipt: GateReceiptV1,
-    /// `None` if no runner of the repository has the signing key now.
+    /// The runner that has signed the receipt. `None` if the key belongs to no current runner of the repository.
     runner: Option<SubjectId>,
 }
 
 impl Run {
+    /// Decodes a signed receipt. `None` if the bytes are not a valid receipt, or if the receipt is for another commit.
     fn read(bytes: &[u8], land: &LandPayload, rules: &InForce) -> Option<Run> {
         let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
         let mut runners = rules.subjects.iter().filter(|it| {
@@ -45,7 +50,8 @@ impl Run {
         self.receipt.check(&self.receipt.release_candidate_digest).is_ok()
     }
 
-    /// The second run of the check, if there was one.
+    /// The line for the check's second run, which uses the base's test files. `None` if there was no such run or it has
+    /// no log, or if no current runner has signed the receipt.
     fn old_tests_line(&self, land: &LandPayload) -> Option<Markup> {
         let checked = self.receipt.check_optional.as_ref().filter(|_| self.runner.is_some())?;
         let tests = checked.old_tests_optional.as_ref()?;
@@ -55,6 +61,8 @@ impl Run {
         Some(change::log(&land.resource.repository, &hex::encode(&land.new.0), &tests.log_digest_optional?, summary))
     }
 
+    /// The line for this try: its verdict, command, duration and runner. For a named check, the line unfolds to the
+    /// log.
     fn line(&self, land: &LandPayload) -> Markup {
         let receipt = &self.receipt;
         let found = &self.receipt.verdict_and_findings;
@@ -76,7 +84,9 @@ impl Run {
     }
 }
 
-/// Named checks have their results in the journal. Other evidence is in the repository.
+/// The checks of a landing with their concerns. Asks the nodes for the results of named checks, which are in the
+/// journal.
+/// Fetches the intent's other evidence from the repository.
 pub(super) async fn content(
     client: &Client,
     intent: &SovereignActionIntentV1,
@@ -87,14 +97,15 @@ pub(super) async fn content(
         return Content::default();
     };
     let listed = client.nodes.checks(land.candidate_digest(), client.deadline()).await;
+    // Without an answer, tries can be missing only if the constitution has named checks.
     let is_complete = match &listed {
         Ok(listed) => !listed.is_cut,
         Err(_) => rules.constitution.checks.is_empty(),
     };
     let mut files = Vec::from_iter(listed.unwrap_or_default().results.into_iter().map(|it| it.receipt));
-    let others = intent.evidence.iter().filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
-    let others = join_all(others.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
-    files.extend(others.into_iter().flatten());
+    let unlisted = intent.evidence.iter().filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
+    let fetched = join_all(unlisted.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
+    files.extend(fetched.into_iter().flatten());
     let mut content = of_files(intent, land, rules, &files);
     if !is_complete {
         content.concerns.push(html! { "No node has listed all tries of the checks." });
@@ -102,7 +113,8 @@ pub(super) async fn content(
     content
 }
 
-/// The test paths that a runner has compared for a landing.
+/// The test paths in which a runner has compared the old and the new tests of a landing. Leaves out waived checks, and
+/// checks that let old tests change. Empty if the intent was made under another constitution.
 pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) -> Vec<Text> {
     let land = intent.payload.land().filter(|_| intent.constitution_digest == rules.constitution.digest());
     let checks = land.into_iter().flat_map(|it| rules.constitution.checks_of(&it.resource));
@@ -110,7 +122,8 @@ pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) ->
     compared.flat_map(|it| it.terms.test_paths.clone()).collect()
 }
 
-/// One concern for each check and kind of note, with all its sentences.
+/// One concern for each check and kind of note, for the kinds that `is_shown` accepts. A warning also quotes the texts
+/// of its notes.
 fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Markup> {
     let mut grouped =
         BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it), Vec::new())));
@@ -140,9 +153,11 @@ pub(super) fn repeats(intent: &SovereignActionIntentV1) -> Vec<Markup> {
     notes(intent, |it| it == NoteKind::Repeat)
 }
 
+/// Like `content`, once the signed receipts have been fetched as `files`.
 fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
     let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
-    // The intent names the bound runs as its evidence.
+    // `bound` are the tries that the intent lists as its evidence. `others` are further tries on the same commit, and
+    // the page lists them only if they have failed.
     let (bound, others): (Vec<_>, Vec<_>) = runs.partition(|it| intent.evidence.contains(&it.digest));
     let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
     let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });

@@ -1,4 +1,9 @@
-//! The evidence of a grant, a mode or a release, and what a change of the evidence rule gives up.
+//! The parts of an intent's page that concern the evidence rule. That rule sets the track record that an agent needs to
+//! act alone, and the tests that a release needs.
+//!
+//! An intent for a grant, a mode or a release carries the evidence that the journal found when it stored the intent.
+//! `verdict` and `add_to` show that evidence. For an intent that changes the rule itself, `concerns` lists where the
+//! new rule is weaker.
 
 use maud::{Markup, html};
 use redlatch_journal::evidence::{percent, upper_bound_ppm};
@@ -23,7 +28,8 @@ pub(super) fn verdict(it: &MeasuredV1) -> Markup {
     }
 }
 
-/// Adds the numbers that the intent has frozen.
+/// Puts the measurements that are stored in the intent before the content's body. Adds a concern if the constitution
+/// had no evidence rule.
 pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
     if !measured.has_rule {
         content.concerns.push(html! {
@@ -55,7 +61,7 @@ pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
     };
 }
 
-/// What speaks against replacing the rule `old`.
+/// What speaks against replacing the rule `old` by `new`. `None` means that there is no rule.
 pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1>) -> Vec<Markup> {
     let Some(new) = new else {
         return vec![
@@ -71,6 +77,7 @@ pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1
     weaker.chain(restarted).chain(unmeasurable).collect()
 }
 
+/// A phrase for each way in which the rule `new` is weaker than `old`.
 fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
     let mode_release = &old.mode_release_optional;
     let general = texts_that_apply([
@@ -95,6 +102,7 @@ fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
     found
 }
 
+/// The ways in which the new requirements for a track record are weaker than the old requirements.
 fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'static str> {
     texts_that_apply([
         (new.cases_min < old.cases_min, "fewer cases are enough"),
@@ -106,6 +114,7 @@ fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'sta
     ])
 }
 
+/// The ways in which the new requirements for a release are weaker than the old requirements.
 fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
     let changes_metric = old
         .gates

@@ -1,4 +1,5 @@
-//! The promotion of a release: what the candidate has passed, the program that publishes it, and the way back.
+//! The content of an intent's page for a *promotion*, which publishes a release in a channel. Shows what the candidate
+//! (the release's built files) has passed, the program that publishes it, and the rollback plan.
 
 use maud::{Markup, html};
 use redlatch_client::call::call_of;
@@ -10,7 +11,8 @@ use super::Content;
 use crate::html::{Tone, badge, counted, listing, plain, problem, short_id};
 use crate::pages::release;
 
-/// The journal freezes a manifest only after its required gates and its review have passed.
+/// The content for the promotion of `manifest`. It always shows the checks as passed, because the journal stores such
+/// an intent only after the required release gates and the review have passed.
 pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, manifest: &ManifestV1) -> Content {
     let terms = &manifest.terms;
     let digest = manifest.digest().to_string();
@@ -47,6 +49,7 @@ pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, m
     }
 }
 
+/// Shows the rollback plan, and the definition of the guarded call that publishes the release.
 async fn publication(
     client: &Client,
     intent: &SovereignActionIntentV1,

@@ -1,4 +1,7 @@
-//! The approval of a change: what a review covers, what is new since an earlier one, and which review decides a landing.
+//! The parts of an intent's page that concern reviews. In the landing queue, persons approve a change in a *review*: an
+//! intent that stays open when the branch moves. The final landing then uses the review's approvals.
+//!
+//! The page says what a review covers, what is new since an earlier review, and which review decides a landing.
 
 use maud::{Markup, html};
 use redlatch_types::records::{ChangeApprovalV1, SovereignActionIntentV1};
@@ -8,7 +11,7 @@ use crate::change::compare::{Comparison, Range};
 use crate::change::view;
 use crate::html::{problem, short_id};
 
-/// What the approval covers, or where persons have given it.
+/// For a review, says what an approval covers. For a final landing, links to the review that persons have approved.
 pub(super) fn approval(change: &ChangeApprovalV1) -> Markup {
     html! {
         div #approval {
@@ -26,7 +29,8 @@ pub(super) fn approval(change: &ChangeApprovalV1) -> Markup {
     }
 }
 
-/// What is new since the request's earlier review. Empty without one.
+/// What is new since the request's earlier review. Empty if there was no earlier review, or if the current change
+/// (`now`) could not be read.
 pub(super) async fn since(
     context: &ConsoleContext,
     intent: &SovereignActionIntentV1,

@@ -1,4 +1,7 @@
-//! A change of the rules: each term before and after. A node reports what is in force.
+//! The content of an intent's page for a change of the rules, such as an amendment, a grant, a new subject or a reset.
+//!
+//! A *term* is one name with its value in the text that a person signs. The page shows a table of the terms that
+//! change, with their values before and after. The values before come from a node's report of the rules in force.
 
 use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
@@ -17,14 +20,16 @@ use crate::html::{free_text, is_time, list, plain, quoted, sentence, table};
 use crate::pages::{actions, stops};
 use crate::{ConsoleContext, reopen};
 
-/// Terms that differ in every amendment, and say nothing about it. The signed text below the table has them.
+/// Terms that link an amendment to the previous constitution. They differ in every amendment and say nothing about its
+/// content, so the table leaves them out. The signed text below the table still has them.
 const CHAINING: [&str; 2] = ["follows", "approved before"];
 
 /// The name and the value of each term.
 type Terms = Vec<(String, String)>;
 
 pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1, rules: &InForce) -> Content {
-    // Each change to the organism begins a new epoch.
+    // Each change to the organism begins a new epoch. So the rules in force are the "before" of such a change only
+    // while the intent's epoch lasts.
     let knows_before = intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
     let (before, after) = sides(&intent.payload, rules);
     let rows = changed(&before, &after);
@@ -52,7 +57,8 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
     }
 }
 
-/// The fingerprints of the passkeys and the enrolment that the action admits.
+/// The codes that the approver must compare with the newcomer: the fingerprint of each passkey that the action enrols,
+/// and that of a new subject's admission.
 fn codes(payload: &ActionPayload) -> Vec<String> {
     match payload {
         ActionPayload::KeyChange(change) => match &**change {
@@ -70,6 +76,7 @@ fn codes(payload: &ActionPayload) -> Vec<String> {
     }
 }
 
+/// The body for a reset: its cause, the agents whose grants will be at tier A0, and a card for each stop that it ends.
 fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Markup {
     let lowered = rules.subjects_to_restore(reset);
     let view = context.live();
@@ -89,22 +96,24 @@ fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &Res
     }
 }
 
-/// What the two digests of a restoration stand for, if a console has proposed it.
+/// Explains the two digests in a restoration of grants. If a console has proposed the restoration (see `reopen.rs`),
+/// they are the digests of the reset's intent and of a fixed rollback plan. Empty for any other intent.
 fn evidence(context: &ConsoleContext, payload: &ActionPayload) -> Markup {
     let history = context.history.read();
     if let ActionPayload::GrantChange(change) = payload
         && let GrantPayload::Restore(it) = &**change
         && it.rollback_digest == Digest::of(reopen::ROLLBACK_PLAN.as_bytes())
-        && let Some(named) = history.index.action(&IntentDigest(it.dataset_digest))
+        && let Some(reset_action) = history.index.action(&IntentDigest(it.dataset_digest))
     {
         return html! {
-            p { "Its evidence is " a href={ "/intents/" (named.intent) } { (sentence(&named.what)) } " (" (named.outcome.word()) "): " (quoted(&named.reason)) }
+            p { "Its evidence is " a href={ "/intents/" (reset_action.intent) } { (sentence(&reset_action.what)) } " (" (reset_action.outcome.word()) "): " (quoted(&reset_action.reason)) }
             p { "Its plan for a relapse: " (reopen::ROLLBACK_PLAN) }
         };
     }
     html! {}
 }
 
+/// One row of the table: a term's name, and its values before and after with the changed words marked.
 fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Markup; 3] {
     let [old, new] = before_and_after(before.unwrap_or_default(), after.unwrap_or_default());
     let cell = |value: Option<&str>, class, text| match value {
@@ -115,7 +124,8 @@ fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Markup; 
     [html! { (plain(name)) }, cell(before, "removed", old), cell(after, "added", new)]
 }
 
-/// The terms that differ, each with its name and both values.
+/// The terms that differ, each as its name, its value before, and its value after. `None` means that the term is absent
+/// on that side.
 fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a str>, Option<&'a str>)> {
     let mut rows = Vec::new();
     for step in capture_diff_slices(Algorithm::Myers, before, after).iter().filter(|it| it.tag() != DiffTag::Equal) {
@@ -130,7 +140,8 @@ fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a 
     rows
 }
 
-/// The terms of a payload. An indented term gets the name of the term that it belongs to.
+/// The terms of a payload, without those in `CHAINING`. An indented term belongs to the term above it, and gets that
+/// parent as a prefix of its name. All terms that follow a verifier belong to that verifier, even without indentation.
 fn terms(payload: &ActionPayload) -> Terms {
     let mut parent = String::new();
     let named = terms_of(payload).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(|(name, value)| {
@@ -146,6 +157,7 @@ fn terms(payload: &ActionPayload) -> Terms {
     named.collect()
 }
 
+/// The current terms of the block that the change concerns. Empty if the block is new.
 fn block_in_force(change: &BlockPayload, rules: &InForce) -> Terms {
     let block = match change {
         BlockPayload::Ratify(it) => rules.constitution.block(&it.branch.repository, &it.name),
@@ -155,9 +167,11 @@ fn block_in_force(change: &BlockPayload, rules: &InForce) -> Terms {
     ratified.map_or_else(Vec::new, |it| terms(&ActionPayload::BlockChange(Box::new(it))))
 }
 
-/// The terms in force that the payload concerns, and those that replace them.
+/// Returns the two sides of the table: the terms in force that the payload concerns, and the terms that replace them.
 fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
-    let one = |name: &str, value: &dyn ToString| vec![(name.to_owned(), value.to_string())];
+    let single_term = |name: &str, value: &dyn ToString| vec![(name.to_owned(), value.to_string())];
+    // Most arms describe the current state as a payload of the same kind, so that both sides have the same terms. An
+    // arm that builds both sides itself returns early.
     let before = match payload {
         ActionPayload::ConstitutionAmend(_) => terms(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload {
             constitution: rules.constitution.clone(),
@@ -168,7 +182,7 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
         }
         ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(rules.roster.verifiers.clone())),
         ActionPayload::ModeActivate(it) => {
-            return (one("mode", &rules.epoch.active_mode), one("mode", &it.mode));
+            return (single_term("mode", &rules.epoch.active_mode), single_term("mode", &it.mode));
         }
         ActionPayload::GrantChange(it) => return grant_sides(it, rules),
         ActionPayload::SubjectChange(it) => {
@@ -190,22 +204,22 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
                 && let Some(node) = rules.roster.nodes.iter().find(|it| it.node_id == *id)
             {
                 let name = format!("node {}", node.name);
-                let after = matches!(**change, RosterPayload::Promote(_)).then(|| one(&name, &"voter"));
-                return (one(&name, &node.seat), after.unwrap_or_default());
+                let after = matches!(**change, RosterPayload::Promote(_)).then(|| single_term(&name, &"voter"));
+                return (single_term(&name, &node.seat), after.unwrap_or_default());
             }
             Vec::new()
         }
         _ => {
             return payload
                 .swap()
-                .map(|(old, new)| (one("head", &head(old)), one("head", &head(new))))
+                .map(|(old, new)| (single_term("head", &head(old)), single_term("head", &head(new))))
                 .unwrap_or_default();
         }
     };
     (before, terms(payload))
 }
 
-/// `None` for a new subject.
+/// The terms of a subject before and after the change. `None` if the change concerns no existing subject.
 fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Terms)> {
     let find = |name: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *name).cloned();
     let (name, after) = match change {
@@ -224,16 +238,18 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
             return None;
         }
     };
-    let of = |it| terms(&ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(it))));
-    Some((of(find(name)?), after.map(of).unwrap_or_default()))
+    let subject_terms = |it| terms(&ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(it))));
+    Some((subject_terms(find(name)?), after.map(subject_terms).unwrap_or_default()))
 }
 
+/// The terms of the affected grants before and after the change. Each budget is the number of actions that are left.
 fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
     let find = |id: &GrantId| {
         let (grant, used) = rules.grants.iter().find(|(it, _)| it.id() == *id)?;
         Some(AutonomyGrantV1 { budget: grant.budget.saturating_sub(*used), ..grant.clone() })
     };
     let with_tier = |id, max_tier| (find(id), find(id).map(|it| AutonomyGrantV1 { max_tier, ..it }));
+    // Each affected grant before and after. `None` means that the grant does not exist on that side.
     let pairs = match change {
         GrantPayload::Promote(it) => {
             // The new grant inherits what the old one has used.

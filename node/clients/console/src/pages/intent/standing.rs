@@ -1,4 +1,10 @@
 //! The parts of an intent's page that change: its state, the objections, the verifiers, and its steps in the journal.
+//!
+//! An intent's *standing* is how far its decision has come. The page fetches a new `Standing` for each poll.
+//!
+//! Verifiers *vote* on an intent that they decide, and only give *advice* on a landing that persons decide.
+//! An *opinion* is either of these. A *review* is an intent that collects the approvals of a change in the landing
+//! queue, and the landing that uses those approvals *spends* it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +26,8 @@ use crate::live::{awaited, is_approved_landing};
 use crate::page::STRIP;
 use crate::pages::actions;
 
-/// The states that change soon.
-const MOVING: [&str; 6] = [UNDECIDED, "authorized", "prepared", "committed", "claimed", "being_undone"];
+/// The states of an intent that are not final, so that the page keeps polling.
+const UNFINISHED_STATES: [&str; 6] = [UNDECIDED, "authorized", "prepared", "committed", "claimed", "being_undone"];
 const APPROVE: &str = "APPROVE";
 /// The evaluators that do not judge what code does, and what each examines.
 const RULE_EVALUATORS: [(&str, &str); 5] = [
@@ -32,13 +38,14 @@ const RULE_EVALUATORS: [(&str, &str); 5] = [
     ("request", "that the commit is the requested change"),
 ];
 
-/// A proven intent, and how far it is.
+/// An intent whose proof the console has verified, with the progress of its decision.
 pub(super) struct Standing<'a> {
     context: &'a ConsoleContext,
     pub(super) intent: SovereignActionIntentV1,
     report: IntentReport,
-    /// The persons who have answered. `None` if no node lists the intent.
+    /// The intent's entry in a node's list of live intents, which says who has answered. `None` if no node lists it.
     live: Option<v1::LiveIntent>,
+    /// The names of the verifiers in the roster.
     seats: Vec<String>,
     /// The landing that has used this review.
     spent_by: Option<IntentDigest>,
@@ -82,7 +89,8 @@ impl<'a> Standing<'a> {
         let (listed, _) = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
         let spent_by = context.history.read().index.action(&digest).and_then(|it| it.spent_by);
-        // No leaf names a spent review until its request ends.
+        // No leaf names a spent review until its request ends, so the report cannot tell that the review is spent. The
+        // index of the history can.
         if spent_by.is_some() {
             report.state = Outcome::Spent.word().to_owned();
         }
@@ -102,15 +110,15 @@ impl<'a> Standing<'a> {
 
     /// Whether persons have approved the change, and the queue does the rest.
     fn is_approved_change(&self) -> bool {
-        let is_complete = self.intent.is_review() && self.live.as_ref().is_some_and(is_approved_landing);
+        let has_all_approvals = self.intent.is_review() && self.live.as_ref().is_some_and(is_approved_landing);
         let can_land = self.is_undecided() && self.report.decision.refusal.is_none();
-        can_land && (is_complete || self.intent.approved_review().is_some())
+        can_land && (has_all_approvals || self.intent.approved_review().is_some())
     }
 
     fn waits_for_persons(&self) -> bool {
-        let asks = self.intent.required_authority_variant == AuthorityVariant::Human
+        let needs_persons = self.intent.required_authority_variant == AuthorityVariant::Human
             && self.intent.approved_review().is_none();
-        asks && self.is_undecided() && !self.is_approved_change()
+        needs_persons && self.is_undecided() && !self.is_approved_change()
     }
 
     /// Whether the console's person can answer.
@@ -118,7 +126,8 @@ impl<'a> Standing<'a> {
         self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer) && !self.is_outside_scopes()
     }
 
-    /// Whether the console's person lacks the realm. Owners answer about their own rules without it.
+    /// Whether the console's person may not answer because their scopes lack the intent's realm. A person whom the
+    /// intent needs as an owner may answer without that scope.
     fn is_outside_scopes(&self) -> bool {
         let view = self.context.live();
         let (Some(rules), Some(person)) = (&view.rules, &view.person) else { return false };
@@ -126,16 +135,18 @@ impl<'a> Standing<'a> {
         !is_owner && !rules.answers_in(person, self.intent.payload.resource().realm())
     }
 
-    /// The address that the page polls: its own while the intent may change, or else only that of the strip.
+    /// The address that the page polls: the intent's live address while anything on the page may still change, and
+    /// afterwards the address that updates only the status strip.
     pub(super) fn live_address(&self, has_concerns: bool) -> String {
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
-        // The history may lag, and a reviewer shows its verdict after the decision.
+        // Keep polling after the decision if the index of the history lags, or if a reviewer has not revealed its
+        // verdict yet.
         let has_all_verdicts = action.is_some_and(|it| it.verdicts.values().all(Option::is_some));
         let is_incomplete = !history.is_caught_up || !has_all_verdicts;
         let may_be_spent = self.spent_by.is_none()
             && action.is_some_and(|it| it.is_review && matches!(it.outcome, Outcome::Open | Outcome::Spent));
-        if is_incomplete || may_be_spent || MOVING.contains(&&*self.report.state) {
+        if is_incomplete || may_be_spent || UNFINISHED_STATES.contains(&&*self.report.state) {
             format!("/live/intents/{}?concerns={has_concerns}", self.report.intent)
         } else {
             STRIP.to_owned()
@@ -146,6 +157,8 @@ impl<'a> Standing<'a> {
         html! { span #state { (actions::state(if self.is_approved_change() { "approved" } else { &self.report.state })) } }
     }
 
+    /// All votes and advice, sorted by verifier. While advice is expected, a verifier that has given none gets an
+    /// opinion with a missing verdict.
     fn opinions(&self) -> Vec<Opinion<'_>> {
         let votes = self.report.decision.votes.iter();
         let votes = votes.map(|it| Opinion {
@@ -173,7 +186,8 @@ impl<'a> Standing<'a> {
         self.waits_for_persons() && self.intent.payload.land().is_some()
     }
 
-    /// The heading of all that speaks against the intent, and what other parties say against it.
+    /// The heading "What speaks against it", and the objections of verifiers, sentinel and persons. `has_concerns` says
+    /// that the page lists concerns of its own below, which need the heading too.
     pub(super) fn objections(&self, has_concerns: bool) -> Markup {
         let opinions = self.opinions();
         let items = self.objection_items(&opinions);
@@ -244,13 +258,14 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// The reviewers' verdicts, and the form for a mark.
+    /// The reviewers' verdicts, and the form with which a person marks the action as wrong.
     pub(super) fn case(&self) -> Markup {
         let view = self.context.live();
         let history = self.context.history.read();
         let intent = &self.intent;
         let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
         let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
+        // A reviewer can seal a verdict only before any person has answered, and not for a mission's landing.
         let can_seal = self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
         let mut expected_reviewers = Vec::new();
         if can_seal
@@ -275,13 +290,13 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// What a yes does, or else what has happened.
+    /// The text in the decision bar: what an approval would do, or what has happened if there is nothing to decide.
     pub(super) fn prospect(&self) -> Markup {
         let intent = &self.intent;
         let report = &self.report;
         let consequence = screen::consequence(&intent.payload, report.executor.as_deref().unwrap_or("the executor"));
         let is_reset = intent.action == ActionClass::ResetFrozen;
-        // These summaries repeat what a proposer, a person or a verifier has written.
+        // These summaries repeat what a proposer, a person or a verifier has written, so show them as quotes.
         let is_quoted =
             report.decision.refusal.is_some() || matches!(&*report.state, "withdrawn" | "declined" | "refused");
         html! {
@@ -344,12 +359,12 @@ impl<'a> Standing<'a> {
     }
 }
 
-/// The name of a step. The journal's word `frozen` would read as a stop.
+/// The name of a step. The first step is called "proposed", because the journal's word `frozen` would read as a stop.
 fn step_name(event: &EventView) -> String {
     if matches!(event, EventView::Frozen { .. }) { "proposed".to_owned() } else { spaced(describe::word(event)) }
 }
 
-/// What the verifiers have examined. Most evaluators only apply rules, so an approval is no review of the code.
+/// What the verifiers have examined. Most evaluators only apply rules, so their approval is not a code review.
 fn examined(opinions: &[Opinion<'_>]) -> Markup {
     let mut evaluators: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for opinion in opinions {
@@ -358,27 +373,28 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
             evaluators.entry(&finding.evaluator).or_default().insert(opinion.verifier);
         }
     }
-    let rule = |name: &str| RULE_EVALUATORS.iter().find(|(known, _)| *known == name).map(|(_, subject)| *subject);
-    let is_complete = opinions.iter().all(|it| it.verdict.is_missing() || !it.findings.is_empty());
+    let rule_topic = |name: &str| RULE_EVALUATORS.iter().find(|(known, _)| *known == name).map(|(_, subject)| *subject);
+    let has_all_findings = opinions.iter().all(|it| it.verdict.is_missing() || !it.findings.is_empty());
     let is_rejected = opinions.iter().any(|it| matches!(it.verdict, Verdict::Rejects));
     let heading = if is_rejected { "Despite the rejection, these parts passed: " } else { "They examined: " };
     html! {
         span.about {
             @for (index, (name, verifiers)) in evaluators.iter().enumerate() {
                 @if index == 0 { (heading) } @else { "; " }
-                @if let Some(subject) = rule(name) { (subject) }
+                @if let Some(subject) = rule_topic(name) { (subject) }
                 @else if *name == "model" { "the change, by a language model" }
                 @else { "what the evaluator " code { (plain(name)) } " checks" }
                 @if verifiers.len() < opinions.len() { " (" (list(verifiers)) ")" }
                 @if index + 1 == evaluators.len() { ". " }
             }
-            @if !is_complete { "The node does not know what each verifier has examined." }
-            @else if !evaluators.is_empty() && evaluators.keys().all(|it| rule(it).is_some()) { "This is not a code review." }
+            @if !has_all_findings { "The node does not know what each verifier has examined." }
+            @else if !evaluators.is_empty() && evaluators.keys().all(|it| rule_topic(it).is_some()) { "This is not a code review." }
         }
     }
 }
 
-/// The chosen findings, each with all verifiers that have found exactly the same.
+/// Groups the verifiers that have exactly the same findings, among those that `is_chosen` accepts. Returns the names of
+/// each group's verifiers with the rendered findings.
 fn grouped<'a>(
     opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
     is_chosen: fn(&&Finding) -> bool,

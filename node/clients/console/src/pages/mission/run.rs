@@ -1,4 +1,5 @@
-//! What a mission waits for, its last run, and the output and usage of its programs.
+//! The parts of a mission's page about the work in progress: what the mission waits for, its last *run* (one attempt of
+//! a worker at a step), and the output and usage of its programs.
 
 use maud::{Markup, html};
 use redlatch_client::answer::{MissionRun, MissionUsage, MissionWait, RunLog};
@@ -27,7 +28,7 @@ pub(super) fn usage(usage: Option<&MissionUsage>) -> Markup {
     html! { section #usage hidden[rows.is_empty()] { h2 { "Usage" } dl { @for (name, it) in &rows { (fact(name, it)) } } } }
 }
 
-/// The element exists without a run too, so that an update can replace it.
+/// The section on the last run. Without a run, the section is hidden but present, so that an update can replace it.
 pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
     html! {
         section #run hidden[run.is_none()] {
@@ -58,7 +59,8 @@ pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -
     }
 }
 
-/// A live log names no repository, so its reader needs all scopes of its writer.
+/// Whether the person may read a live log. The log does not say which repository it is about, so the person needs every
+/// scope of the subject that writes it.
 fn may_read(context: &ConsoleContext, log: &RunLog) -> bool {
     let view = context.live();
     let writers = view.rules.iter().flat_map(|it| &it.subjects).filter(|it| it.subject_id.as_str() == log.by);

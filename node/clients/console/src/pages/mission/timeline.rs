@@ -1,4 +1,5 @@
-//! The steps and events of a mission, each with its evidence.
+//! The table of steps and the timeline of events on a mission's page, each with its evidence. Also finds the ranges of
+//! commits that the mission has landed, for the page's diff.
 
 use maud::{Markup, html};
 use redlatch_client::mission::show::position;
@@ -11,7 +12,8 @@ use crate::change::{self, compare::Range};
 use crate::html::{plain, quoted, quoted_title, short_id, table, time};
 use crate::pages::actions::{branch, state};
 
-/// Steps and branches. A step shows its latest evidence.
+/// The table of the mission's steps, followed by its branches (extra steps). Each row shows the step's latest evidence,
+/// or how the step must be proven if it has no evidence.
 pub(super) fn steps(timeline: &Timeline) -> Markup {
     let report = &timeline.report;
     let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, step)| {
@@ -42,6 +44,7 @@ pub(super) fn steps(timeline: &Timeline) -> Markup {
 pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: &Timeline) -> Markup {
     let history = context.history.read();
     let times = history.index.missions.get(&number.0).map_or(&[][..], |it| &it.times);
+    // Number the events before filtering them, because `times` has an element for every event.
     let events = timeline.entries.iter().zip(&timeline.report.events).enumerate();
     let events = events.filter(|(_, (_, event))| !event.is_reservation());
     let events = events.filter(|(_, (entry, _))| !matches!(entry.change, MissionChange::Advanced(_)));
@@ -88,7 +91,8 @@ fn evidence(evidence: &Evidence) -> Markup {
         }
         Evidence::Command { repository, commit, receipt } => {
             let found = &receipt.verdict_and_findings;
-            // One finding only says how to get the log.
+            // Show findings only for a command that has not passed. Leave out the finding that ends with the log's
+            // digest, because it only says how to get the log.
             let failures = found.findings.iter().filter(|it| {
                 found.verdict != GateVerdict::Passed && !it.as_str().ends_with(&found.log_digest.to_string())
             });
@@ -117,7 +121,8 @@ pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool
     })
 }
 
-/// Joins the landings that follow each other directly. So no range has the work of others.
+/// Joins landings into one range if the later landing starts at the commit where the earlier landing ends. So no range
+/// includes the work of others. The flag says that a landing is voided, and only landings with equal flags are joined.
 pub(super) fn ranges(landings: impl Iterator<Item = (Range, bool)>) -> Vec<(Range, bool)> {
     let mut ranges: Vec<(Range, bool)> = Vec::new();
     for (next, is_voided) in landings {
