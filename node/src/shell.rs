@@ -1,5 +1,8 @@
-//! Connects the node to the shell that all processes share (configuration, logs, diagnostics,
-//! signals), and opens RocksDB.
+//! The entry point of the program `redlatch-node`.
+//!
+//! The *shell* is the frame that all services share. It loads the configuration, sets up logs and diagnostics, handles
+//! signals, and calls the `Service` methods below. They open RocksDB and start the node, either as a working replica or
+//! in quarantine.
 
 use std::future::Future;
 use std::path::Path;
@@ -63,6 +66,7 @@ impl Service for Node {
         let files = NodeFiles::read(config)?;
         data_folder::check(&config.data, files.organism)?;
         restore::check_finished(&config.data)?;
+        // Only an act of the root can give a node other keys than the genesis names, and a new store has no such act.
         if files.has_other_keys && is_new(&config.data) {
             return Err(StartFailure::from(StartError::WrongKeys).into());
         }
@@ -87,7 +91,8 @@ impl Service for Node {
         diagnostics: Diagnostics,
         starting: &Condition,
     ) -> Result<Self::Process, Failure> {
-        // After a restart in place, the supervisor's watchdog already runs during the start.
+        // Feed the watchdog from the beginning. If this process has restarted itself, as it does to enter quarantine,
+        // the supervisor's watchdog is already running.
         world::spawn(supervisor::feed_watchdog());
         if let Some(process) = QuarantinedProcess::start(&config, &files.credentials, &diagnostics).await? {
             return Ok(Started::Quarantined(process));
@@ -106,6 +111,7 @@ impl Service for Node {
     }
 }
 
+/// Opens the store, and starts a working node on it.
 async fn start_replica(
     config: NodeConfig,
     files: NodeFiles,
@@ -117,7 +123,8 @@ async fn start_replica(
     let may_rejoin = config.rejoin;
     let engine = world::blocking(move || open(&data, organism, may_rejoin)).await?;
     starting.unmet("waiting for a majority of the nodes");
-    // Only the beginning needs the bundle. Until then `/readyz` says that it is missing.
+    // Only the first entry of a production journal needs the founding bundle, so the node also starts without it.
+    // If the journal has not begun, `/readyz` then reports the missing bundle.
     let bundle_digest = founding::bundle_digest(&config.genesis, &files.genesis)
         .inspect_err(|error| tracing::warn!(%error, "the bundle cannot be used"))
         .unwrap_or_default();
@@ -160,8 +167,8 @@ async fn start_replica(
     Ok(process)
 }
 
-/// Opens the store of a data directory, if it belongs to this organism. A damaged log is cut only if
-/// the node may rejoin.
+/// Opens the store of a data directory, if the directory belongs to this organism. If the store's log is damaged and
+/// the node may rejoin, the damaged end is cut off, and the node comes back as a learner.
 fn open(data: &Path, organism: OrganismId, may_rejoin: bool) -> Result<RocksEngine, StartFailure> {
     data_folder::claim(data, organism)?;
     let options = RocksOptions::default();

@@ -1,8 +1,8 @@
-//! Asks witnesses to cosign the journal's heads, and alarms the sentinel if this node sees two
-//! histories.
+//! Two background tasks of every node. One asks witnesses to cosign the journal's heads. The other alerts the sentinel
+//! if this node sees a *fork*: two versions of the journal that contradict each other.
 //!
 //! A *head* is the size and root of the journal's Merkle tree, signed by nodes. The verifiers are
-//! also its *witnesses*: each cosigns a head only if it extends the last one that it cosigned.
+//! also its *witnesses*: a witness cosigns a head only if that head extends the last head that the witness cosigned.
 //!
 //! ```text
 //!   a receipt needs witnesses, or a second has passed ─▶ the highest head that a majority of nodes has cosigned
@@ -12,10 +12,10 @@
 //! While receipts of several leaves wait, one head serves them all, so witnesses do not slow the
 //! journal under load.
 //!
-//! The leader does this. Another node does it too if the leader does not, so a leader that
+//! Normally the leader asks the witnesses. If it does not, a follower asks after a delay, so a leader that
 //! withholds heads cannot prevent receipts. Witnesses trust no node: they check the majority and
-//! the consistency proof. Two nodes may send different heads without harm: the one with the older
-//! head gets the newer one.
+//! the consistency proof. Two nodes may send different heads without harm: the node with the older
+//! head gets the newer head as its answer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,13 +44,13 @@ const WITNESS_INTERVAL: Duration = Duration::from_secs(1);
 const FOLLOWER_DELAY: Duration = Duration::from_millis(500);
 /// Time limit for the witnesses to cosign one head.
 const ROUND_DEADLINE: Duration = Duration::from_secs(2);
-/// Longest pause between two heads that receipts wait for.
+/// Longest pause between two rounds of witnessing while receipts are waiting. See `group_pause`.
 const GROUP_PAUSE_MAX: Duration = Duration::from_millis(25);
 /// Most requests to one witness for the same head. If the proof does not start at the witness's
-/// last head, it answers with that head, and the next proof starts there.
+/// last head, the witness answers with that head, and the next proof starts there.
 const ATTEMPTS_MAX: usize = 3;
 
-/// How long a head has been waiting for its witnesses.
+/// Measures how long this node has had a head that is not witnessed yet.
 #[derive(Default)]
 struct Wait {
     started: Option<WaitStart>,
@@ -64,18 +64,20 @@ struct WaitStart {
 }
 
 impl Wait {
-    /// Whether a head is waiting since the journal was witnessed up to this size.
+    /// Whether a wait is running that began when the last witnessed head had this size.
     fn is_for(&self, witnessed_size: u64) -> bool {
         self.started.is_some_and(|it| it.witnessed_size == witnessed_size)
     }
 
-    /// How much of `delay` is left at `now`. `witnessed_size` is `None` if there is no higher head
-    /// to witness. The result is then [`WITNESS_INTERVAL`]. A new `witnessed_size` restarts the wait.
+    /// Starts or continues the wait, and returns how much of `delay` is left at `now`.
+    ///
+    /// `witnessed_size` is the size of the last witnessed head, and a new size restarts the wait. It is `None` if there
+    /// is no higher head to witness. The wait then ends, and the result is [`WITNESS_INTERVAL`].
     fn remaining(&mut self, now: Duration, witnessed_size: Option<u64>, delay: Duration) -> Duration {
         let earlier = self.started;
         self.started = witnessed_size.map(|witnessed_size| {
-            let same = earlier.filter(|it| it.witnessed_size == witnessed_size);
-            same.unwrap_or(WaitStart { witnessed_size, at: now })
+            let continued = earlier.filter(|it| it.witnessed_size == witnessed_size);
+            continued.unwrap_or(WaitStart { witnessed_size, at: now })
         });
         let waited = self.started.map(|it| now.saturating_sub(it.at));
         waited.map_or(WITNESS_INTERVAL, |waited| delay.saturating_sub(waited))
@@ -83,34 +85,37 @@ impl Wait {
 }
 
 /// How long to wait after a head was witnessed, so that the next head serves several receipts.
-/// `took` is the time that the witnesses needed, so they are busy half of the time at most. There is
-/// no pause unless a receipt of a later leaf was requested while the witnesses worked for another
-/// receipt. So a single receipt never waits.
+///
+/// There is a pause only if a receipt needed this head (`was_demanded`), and the receipt of a later leaf has been
+/// requested too (`later_demanded`). So a single receipt never waits. The pause is as long as the witnesses needed
+/// (`took`), up to `GROUP_PAUSE_MAX`. Below that limit, they are busy half of the time at most.
 fn group_pause(was_demanded: bool, later_demanded: bool, took: Duration) -> Duration {
     if was_demanded && later_demanded { took.min(GROUP_PAUSE_MAX) } else { Duration::ZERO }
 }
 
-/// Has heads witnessed until it is aborted.
+/// Asks the witnesses to cosign each new head when it is due. Runs until the task is aborted.
 pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>) {
     let cosigner = context.raft.cosigner();
     let mut cosigned = cosigner.watch_cosigned();
     // The size up to which receipts need a witnessed head.
     let mut demand = cosigner.watch_witness_demand();
     // The last known head size of each witness.
-    let mut sizes = BTreeMap::new();
+    let mut last_head_sizes = BTreeMap::new();
     let begun = Monotonic::now();
     let mut wait = Wait::default();
     loop {
         cosigned.borrow_and_update();
         let demanded_size = *demand.borrow_and_update();
         let witnessed = *cosigner.watch_witnessed().borrow();
-        // After a change of the roster there may be no head any more, because a head needs a
-        // majority of the current nodes.
+        // The head to witness next. After a change of the roster there may be no head at all, because a head needs the
+        // signatures of a majority of the current nodes.
         let head = cosigner.cosigned().filter(|head| head.size > witnessed);
+        // If a newer head was witnessed or no head is waiting, an earlier failure to get cosignatures is obsolete.
         if !wait.is_for(witnessed) {
             context.witnesses_missing.store(false, Ordering::Relaxed);
         }
-        let delay = match (context.raft.leads(), demanded_size > witnessed) {
+        let is_demanded = demanded_size > witnessed;
+        let delay = match (context.raft.leads(), is_demanded) {
             (true, true) => Duration::ZERO,
             (false, true) => FOLLOWER_DELAY,
             (true, false) => WITNESS_INTERVAL,
@@ -122,13 +127,13 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             && pause.is_zero()
         {
             let asked_at = Monotonic::now();
-            let is_witnessed = collect_cosignatures(&context, &parties, &mut sizes, &head).await;
+            let is_witnessed = collect_cosignatures(&context, &parties, &mut last_head_sizes, &head).await;
             context.witnesses_missing.store(!is_witnessed, Ordering::Relaxed);
             let later_demanded = *demand.borrow() > head.size;
             let pause = if is_witnessed {
-                group_pause(demanded_size > witnessed, later_demanded, asked_at.elapsed())
+                group_pause(is_demanded, later_demanded, asked_at.elapsed())
             } else {
-                // The witnesses are unavailable, or have not followed the roster yet.
+                // The witnesses are unavailable, or have not learned of the new roster yet.
                 FOLLOWER_DELAY
             };
             if !pause.is_zero() {
@@ -136,28 +141,29 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             }
             continue;
         }
-        let news = async {
+        let next_change = async {
             tokio::select! {
                 biased;
                 changed = cosigned.changed() => changed,
                 changed = demand.changed() => changed,
             }
         };
-        if matches!(world::timeout(pause, news).await, Ok(Err(_))) {
+        // `Ok(Err(_))` means that a watch channel was closed, so the cosigner is gone.
+        if matches!(world::timeout(pause, next_change).await, Ok(Err(_))) {
             return;
         }
     }
 }
 
-/// Asks all witnesses for one head until enough have cosigned it. Returns whether they have.
+/// Asks all witnesses at once to cosign `head`. Returns whether enough of them did so within `ROUND_DEADLINE`.
 async fn collect_cosignatures<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
-    sizes: &mut BTreeMap<VerifierId, u64>,
+    last_head_sizes: &mut BTreeMap<VerifierId, u64>,
     head: &CosignedHead,
 ) -> bool {
     let requests = parties.voters().map(|witness| {
-        let from = sizes.get(&witness).copied().unwrap_or(0);
+        let from = last_head_sizes.get(&witness).copied().unwrap_or(0);
         async move {
             let answer = cosignature(context, parties, &witness, from, head).await;
             (witness, answer)
@@ -165,23 +171,23 @@ async fn collect_cosignatures<E: Engine>(
     });
     let mut requests: FuturesUnordered<_> = requests.collect();
     let begun = Monotonic::now();
-    let mut lines = Vec::new();
+    let mut signature_lines = Vec::new();
     let cosigner = context.raft.cosigner();
     while let Ok(Some((witness, answer))) =
         world::timeout(ROUND_DEADLINE.saturating_sub(begun.elapsed()), requests.next()).await
     {
         let Some((size, line)) = answer else { continue };
-        sizes.insert(witness, size);
-        lines.extend(line);
-        if lines.len() >= WITNESS_THRESHOLD_MIN {
-            let note = cosigner.with_witnesses(head, &lines);
-            // An invalid line does not count, so too few may be left. The fourth witness may still
-            // answer.
+        last_head_sizes.insert(witness, size);
+        signature_lines.extend(line);
+        if signature_lines.len() >= WITNESS_THRESHOLD_MIN {
+            let note = cosigner.with_witnesses(head, &signature_lines);
+            // This fails if too few of the signatures are valid. The loop then goes on, because the fourth witness may
+            // still answer.
             if cosigner.receive_own_witnessed(&note).is_ok() {
-                // The slowest witness has the head too. A proof from an earlier one would cost it a
-                // second request.
+                // The slowest witness was sent this head too, so assume that it has the head. If the next proof began
+                // at an earlier head, that witness would need a second request.
                 for witness in parties.voters() {
-                    let size = sizes.entry(witness).or_default();
+                    let size = last_head_sizes.entry(witness).or_default();
                     *size = head.size.max(*size);
                 }
                 return true;
@@ -192,8 +198,10 @@ async fn collect_cosignatures<E: Engine>(
 }
 
 /// Asks one witness to cosign a head. `from` is the size of the last head that the witness probably
-/// has. If that is wrong, the witness says so. Returns the size of its last head now, and its signature if it cosigned this head.
-/// `None` if the witness was not reached or refuses.
+/// has. If that guess is wrong, the witness says so, and the request is repeated.
+///
+/// Returns the size of the witness's last head after the call, and its signature if it cosigned `head`. Returns `None`
+/// if the witness was not reached or refuses, or if this node cannot build the proof.
 async fn cosignature<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
@@ -208,8 +216,8 @@ async fn cosignature<E: Engine>(
             WitnessAnswer::Last(None) => from = 0,
             WitnessAnswer::Begin(size) => from = size,
             WitnessAnswer::Last(Some(note)) => {
-                // Nodes have signed this head too. If it belongs to another history, this node now
-                // knows of the fork.
+                // The witness's last head also carries signatures of nodes. The cosigner compares it with this node's
+                // tree, and so detects a fork.
                 from = context.raft.cosigner().receive_witness_head(&note).ok()?;
                 if from > head.size {
                     return Some((from, None));
@@ -231,14 +239,15 @@ fn request<E: Engine>(
     Ok(consistency_proof.map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &head.note)))
 }
 
-/// If this node sees two histories, tells the sentinel until the sentinel has answered.
+/// Waits until this node sees a fork. Then sends the two contradicting heads to the sentinel, and retries until the
+/// sentinel has answered.
 pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>) {
     let mut applied_positions = context.raft.watch_applied_position();
     let fork = loop {
         if let Some(fork) = context.raft.fork() {
             break fork;
         }
-        // A peer's head can also show a fork, without any change of this node's state.
+        // Also wake up after a timeout: a peer's head can reveal a fork without any change of this node's state.
         let _ = world::timeout(world::poll_pause(WITNESS_INTERVAL), applied_positions.changed()).await;
     };
     tracing::error!(%fork, "this node has seen two histories of the journal and cosigns no more heads");
@@ -246,7 +255,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
         tracing::error!("no sentinel is configured to receive the alarm: tell the administrator of the sentinel");
         return;
     };
-    let (other, own) = loop {
+    let (other_head, own_head) = loop {
         if let Some(both) = context.raft.cosigner().contradiction() {
             break both;
         }
@@ -254,7 +263,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
     };
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
-        let accusation = HeadsContradictV1::of(&other, &own);
+        let accusation = HeadsContradictV1::of(&other_head, &own_head);
         accuse(&link, &seal_when_able(scope, &context.record_key, accusation).await).await;
     }
 }

@@ -1,4 +1,7 @@
-//! The leader's answer about the landing queue. Only its memory knows which gates carry requests, and their errors.
+//! The Queue call: lists the open landing requests, each with its next step. Clients and git gates poll it.
+//!
+//! A *carrier* is a git gate's service, which takes the steps of the requests. Its polls tell the leader that it runs,
+//! and which steps have failed. Both facts are only in the leader's memory, so only the leader answers this call.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,7 +22,8 @@ use super::checks::check_leads;
 
 /// How long after its last call a gate's service counts as running.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// How long a call waits for a change, unless its client allows more. A little later, the client would ask a second node.
+/// How long a call waits for the queue to change, unless its client allows more time. If the call took a little longer,
+/// the client would ask a second node.
 const CHANGE_WAIT: Duration = Duration::from_millis(200);
 
 /// The last error of each open request, as its gate has reported it.
@@ -31,15 +35,16 @@ impl StepErrors {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the errors of a gate's requests in one repository, and forgets those of ended requests.
+    /// Replaces the errors of the requests that `gate` carries in `repository` with the `reported` errors. Also forgets
+    /// the errors of all requests that are not in `open`.
     fn replace(&self, open: &[Entry], gate: &str, repository: &str, reported: &[v1::StepError]) {
-        let is_own = |it: &&Entry| {
+        let is_carried_by_gate = |it: &&Entry| {
             it.request.executor_subject_id.as_str() == gate
                 && it.request.land.resource.repository.as_str() == repository
         };
         let mut errors = self.lock();
-        errors.retain(|id, _| open.iter().any(|it| it.id == *id && !is_own(&it)));
-        for entry in open.iter().filter(is_own) {
+        errors.retain(|id, _| open.iter().any(|it| it.id == *id && !is_carried_by_gate(&it)));
+        for entry in open.iter().filter(is_carried_by_gate) {
             let error = reported.iter().find(|it| it.request_id == entry.id.0);
             errors.extend(error.map(|it| (entry.id, Text::lossy(&it.text))));
         }
@@ -57,6 +62,8 @@ impl StepErrors {
     }
 }
 
+/// Returns the queue of the requested repository. If the caller already has this version of the queue, the call first
+/// waits a limited time for a change. A carrier's call also records that the carrier runs, and stores its errors.
 pub(super) async fn queue<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
@@ -68,33 +75,36 @@ pub(super) async fn queue<E: Engine>(
         context.carriers.note(caller);
         super::stalls::sample(context);
         if let Some(v1::StepErrors { errors }) = &request.errors {
-            let known = &context.step_errors;
-            context.raft.read(|state| known.replace(&state.authority.queue, &caller.name, &request.repository, errors));
+            let step_errors = &context.step_errors;
+            context
+                .raft
+                .read(|state| step_errors.replace(&state.authority.queue, &caller.name, &request.repository, errors));
         }
     }
     let mut applied_positions = context.raft.watch_applied_position();
     let until = Monotonic::now().plus(allowed_wait.max(CHANGE_WAIT));
     loop {
         applied_positions.borrow_and_update();
-        let leadership = context.raft.watch_leadership();
+        let leadership_changed = context.raft.watch_leadership();
         let entries = context.raft.read(|state| gates::queue(&state.authority, &request.repository));
         let version = Digest::of(&entries.concat()).0.to_vec();
-        let left = until.since(Monotonic::now());
+        let time_left = until.since(Monotonic::now());
         let length = entries.len() as u64;
-        let applied = async {
-            // A long queue has many callers, and its plan takes longer. So pause 1 ms for each entry.
+        // Yields `true` when the node applies an entry or its leadership may have changed, and `false` if it stops.
+        let next_change = async {
+            // A long queue has many callers, and computing its steps takes longer. So pause 1 ms for each queue entry.
             if length > 1 {
                 world::sleep(Duration::from_millis(length)).await;
             }
             tokio::select! {
                 biased;
                 changed = applied_positions.changed() => changed.is_ok(),
-                () = leadership => true,
+                () = leadership_changed => true,
             }
         };
-        let may_wait = version == request.known_version && !left.is_zero() && context.raft.leads();
-        let looks_again = may_wait && world::timeout(left, applied).await == Ok(true);
-        if !looks_again {
+        let may_wait = version == request.known_version && !time_left.is_zero() && context.raft.leads();
+        let should_read_again = may_wait && world::timeout(time_left, next_change).await == Ok(true);
+        if !should_read_again {
             let carriers = context.carriers.names_within(SILENCE_MAX);
             return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });
         }

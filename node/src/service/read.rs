@@ -1,6 +1,8 @@
 //! The read calls of the API: outcomes, signed statuses, receipts, single leaves, rosters,
-//! resources and rollbacks. A call that could mislead with stale state first gets a *read point*
-//! from the leader, which makes the read linearizable.
+//! resources, rollbacks and the work of git gates. `service.rs` checks the caller, and then calls these functions.
+//!
+//! If stale state could mislead the caller, the node first gets a *read point* from the leader: it waits until it has
+//! applied everything that was committed when the call began. This makes the read linearizable.
 
 use std::time::Duration;
 
@@ -27,8 +29,8 @@ const READ_POINT_DEADLINE: Duration = Duration::from_secs(2);
 /// Most links of the chain of rosters in one answer, as `authority.proto` says.
 const LINKS_MAX: usize = 64;
 
-/// The first outcome of a command, by its event id. Looks into the applied state first, then into
-/// the journal's leaves.
+/// Returns the reply that the journal gave when it first accepted the command with this event id. Searches the applied
+/// state first, and then the journal's leaves.
 pub(super) async fn outcome<E: Engine>(
     context: &NodeContext<E>,
     request: v1::OutcomeRequest,
@@ -38,11 +40,11 @@ pub(super) async fn outcome<E: Engine>(
     let event = EventId(digest("event_id", &request.event_id)?);
     // "No outcome yet" must not come from a stale state.
     read_point(context).await?;
-    let live = context.raft.read(|state| {
-        let of_subject = state.authority.idempotency.get(&subject)?;
-        of_subject.get(&event).map(|first| first.accepted.clone())
+    let in_state = context.raft.read(|state| {
+        let subject_outcomes = state.authority.idempotency.get(&subject)?;
+        subject_outcomes.get(&event).map(|first| first.accepted.clone())
     });
-    if let Some(accepted) = live {
+    if let Some(accepted) = in_state {
         return Ok(v1::OutcomeResponse { reply: Some(Reply::Accepted(accepted).to_canonical()), position: None });
     }
     let archived = submit::archived(context, &subject, &event)?;
@@ -52,8 +54,8 @@ pub(super) async fn outcome<E: Engine>(
     })
 }
 
-/// A signed status. It always needs a read point, because a deposed leader could otherwise report
-/// an old state as free.
+/// Returns a status that this node has signed. The call always needs a read point. Otherwise a deposed leader could
+/// report from an old state that a stopped scope is free.
 pub(super) async fn status<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::StatusRequest,
@@ -68,14 +70,14 @@ pub(super) async fn status<E: Engine>(
     };
     read_point(context).await?;
     let node_id = context.raft.node_id();
-    let signed = context.raft.read(|state| {
+    let scope_and_status = context.raft.read(|state| {
         let pending_reds = context.pending_reds.scopes(&state.authority);
         let size = state.log.frontier.size();
         let status = view::status(&state.authority, size, node_id, question, &pending_reds)?;
         Some((state.authority.scope()?, builds::signable(&state.authority, build_id(), status)))
     });
-    let (scope, status) =
-        signed.ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;
+    let (scope, status) = scope_and_status
+        .ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;
     let envelope =
         Envelope::try_seal(scope, &context.record_key, &status).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
     Ok(v1::StatusResponse { status: envelope.to_canonical() })
@@ -98,12 +100,12 @@ pub(super) async fn receipt<E: Engine>(
         Ok(position) => position?,
         Err(world::DeadlinePassed) => locate(context, &at)?.ok_or_else(absent)?,
     };
-    let left = wait.saturating_sub(begun.elapsed());
+    let time_left = wait.saturating_sub(begun.elapsed());
     let required_signers =
         if request.nodes_suffice { RequiredSigners::Nodes } else { required_signers_at(context, position)? };
     let receipt = context
         .raft
-        .wait_receipt(position, required_signers, left)
+        .wait_receipt(position, required_signers, time_left)
         .await
         .map_err(|error| answer::receipt_status(&error))?;
     Ok(v1::ReceiptResponse { receipt: receipt.to_string() })
@@ -120,8 +122,8 @@ pub(super) fn required_signers_at<E: Engine>(
     Ok(proven::required_signers(event.as_ref()))
 }
 
-/// Waits until this node has the leaf, and returns its position. The caller may know the leaf from
-/// a faster node.
+/// Waits until this node has the leaf, and returns its position. The leaf may be missing at first, because the caller
+/// may have learned of it from a faster node.
 async fn wait_for_leaf<E: Engine>(context: &NodeContext<E>, at: &v1::leaf_at::At) -> Result<u64, Status> {
     let mut applied_positions = context.raft.watch_applied_position();
     loop {
@@ -150,7 +152,7 @@ fn absent() -> Status {
     NoAnswer::Absent.status("no such leaf in this node's journal")
 }
 
-/// The position of a leaf in this node's journal.
+/// The position of a leaf in this node's journal, or `None` if this node does not have the leaf.
 fn locate<E: Engine>(context: &NodeContext<E>, at: &v1::leaf_at::At) -> Result<Option<u64>, Status> {
     match at {
         v1::leaf_at::At::Position(position) => {
@@ -171,7 +173,8 @@ pub(super) fn rosters<E: Engine>(
     Ok(v1::RostersResponse { links: links.map(ToString::to_string).collect() })
 }
 
-/// A resource's head and version.
+/// Returns a resource's head and version. If the request includes a guarded call, the answer also names the intent of
+/// an earlier call that this call would repeat.
 pub(super) async fn resource<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::ResourceRequest,
@@ -194,14 +197,15 @@ pub(super) async fn resource<E: Engine>(
     Ok(v1::ResourceResponse { earlier_call: earlier.map(|it| it.intent.0.0.to_vec()), ..resource.unwrap_or_default() })
 }
 
-/// Waits at most `wait` for the next entry, which may order a rollback. Does not wait if an order is open already.
+/// Waits at most `wait` for the next applied entry, because that entry may order a rollback. Returns at once if
+/// `has_order` says that the caller already has a rollback to do. `stopped` ends the wait when the node shuts down.
 pub(super) async fn wait_for_order<T>(
     mut applied_positions: watch::Receiver<T>,
     has_order: impl FnOnce() -> bool,
     wait: Duration,
     stopped: impl Future<Output = ()>,
 ) {
-    // Before the state is read, so that no entry is missed.
+    // Reset the watch before `has_order` reads the state, so that no entry is missed.
     applied_positions.mark_unchanged();
     if !has_order() {
         tokio::select! {

@@ -1,6 +1,8 @@
 //! The leader times the step of each landing request, and tells `redlatch status` which branches do not move.
 //!
-//! The rule needs no cause: a step that a service must make is overdue after a time. No decision reads the result.
+//! Every open request has one next *step*, such as a build or a check. If a service must take that step, the step
+//! becomes overdue after a time limit, whatever has caused the delay. The request then *stalls* its branch, and the
+//! status lists a *fault*. Faults only inform persons: no decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,7 +21,8 @@ use crate::dispatch::{Dispatch, try_id};
 
 /// How long a service may take for a step.
 const STEP_TIME_MAX: Duration = Duration::from_secs(60);
-/// The same if an agent may have caused the delay. A git gate ends a request that fails by itself much sooner.
+/// How long a step may take if an agent may have caused the delay. If the request itself is at fault, its git gate ends
+/// it much sooner.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 /// After this silence a git gate's service counts as dead.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
@@ -28,16 +31,16 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// Most branches of each kind in one answer.
 const BRANCHES_MAX: usize = 64;
 
-/// The timers of one term.
+/// The timers of one Raft term.
 struct Timers {
     term: u64,
     started_at: Monotonic,
     sampled_at: Monotonic,
-    /// The step of each request, and since when it has that step.
+    /// The current step of each request, and when this leader first saw that step.
     steps: BTreeMap<Digest, (Step, Monotonic)>,
 }
 
-/// Since when each request has its step. A new leader starts again.
+/// Measures how long each request has been at its current step. The timers restart in each Raft term.
 #[derive(Default)]
 pub(crate) struct StepTimers(Mutex<Option<Timers>>);
 
@@ -46,15 +49,17 @@ impl StepTimers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the present steps. Returns the age of each, and for how long this leader has watched.
+    /// Records the current step of each request. Returns the age of each step, in the order of `steps`, and how long
+    /// this leader has been timing steps in this term.
     fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> (Vec<Duration>, Duration) {
         let mut timers = self.lock();
-        let earlier = timers.take().filter(|it| it.term == term);
-        let (started_at, earlier) = earlier.map_or((now, BTreeMap::new()), |it| (it.started_at, it.steps));
+        let same_term = timers.take().filter(|it| it.term == term);
+        let (started_at, earlier_steps) = same_term.map_or((now, BTreeMap::new()), |it| (it.started_at, it.steps));
         let mut next = Timers { term, started_at, sampled_at: now, steps: BTreeMap::new() };
         let mut ages = Vec::new();
         for (id, step) in steps {
-            let since = earlier.get(&id).filter(|(it, _)| *it == step).map_or(now, |(_, since)| *since);
+            let unchanged = earlier_steps.get(&id).filter(|(earlier_step, _)| *earlier_step == step);
+            let since = unchanged.map_or(now, |(_, since)| *since);
             ages.push(now.since(since));
             next.steps.insert(id, (step, since));
         }
@@ -67,35 +72,42 @@ impl StepTimers {
 #[derive(Clone, Copy, Default)]
 struct Facts {
     age: Duration,
-    /// Whether the request's git gate has ever run its service. An agent can name a git gate that has none.
+    /// Whether the service of the request's git gate has ever called this node. An agent can name a git gate that runs
+    /// no service.
     has_service: bool,
     is_gate_silent: bool,
     /// Whether the git gate tries the step, and reports an error.
     has_error: bool,
-    /// Whether every runner of one of its checks is silent, or has left the job.
+    /// Whether the request has a check that no runner takes: each runner of that check is silent or has skipped the
+    /// job.
     lacks_runner: bool,
 }
 
-/// Why a request holds up its branch. `None` if it waits for persons, for another request or for a running check.
+/// Returns why a request holds up its branch, as the end of a sentence about the branch. `None` if the step is not
+/// overdue yet, or has no time limit. A wait for persons, for another request or for a running check has no limit.
 fn stall(step: &Step, facts: Facts) -> Option<&'static str> {
-    let of_gate = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
+    let gate_step_limit = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
     let (limit, cause) = match step {
         Step::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
         Step::Move(_) => (STEP_TIME_MAX, "is reserved for a landing whose push is overdue"),
         _ if !facts.has_service => return None,
-        // A request that cannot be listed is outside the line. A build ahead can wait for the request in front.
+        // If the git gate cannot list a request's commits, the request is not in line yet, so it blocks no other.
         Step::List(_) if facts.has_error => return None,
+        // `true` marks a build on top of a commit that has not landed. Such a build can wait for the request in front.
         Step::Build(_, true) | Step::Persons(..) | Step::Behind(_) | Step::Forge(_) => return None,
         Step::Checks(_) if !facts.lacks_runner => return None,
         Step::Checks(_) => (STEP_TIME_MAX, "waits for a check that no runner takes"),
         Step::Reserved => (REQUEST_TIME_MAX, "is reserved for a landing or rollback that is overdue"),
-        Step::Decision(_) => (Duration::from_millis(EVALUATION_MS_MAX) + of_gate, "waits for an overdue decision"),
+        Step::Decision(_) => {
+            (Duration::from_millis(EVALUATION_MS_MAX) + gate_step_limit, "waits for an overdue decision")
+        }
         _ if facts.is_gate_silent => (STEP_TIME_MAX, "waits for a git gate whose service does not run"),
-        _ => (of_gate, "waits for an overdue step of its git gate"),
+        _ => (gate_step_limit, "waits for an overdue step of its git gate"),
     };
     (facts.age > limit).then_some(cause)
 }
 
+/// Whether the request has an open check job for which none of the check's runners is alive and willing.
 fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &Entry) -> bool {
     let landing = entry.landing();
     let mut jobs = authority.checks.values().filter(|it| Some(&it.request.land) == landing.as_ref());
@@ -105,7 +117,8 @@ fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &Entry) -> bo
     })
 }
 
-/// After the root has replaced a verifier, even persons can decide no landing until the verifiers have a new key.
+/// Returns a fault while the verifiers need a new key. That happens after the root has replaced a verifier. Until the
+/// key exists, no landing can be decided, not even by persons.
 fn missing_key(authority: &Authority) -> Option<v1::Fault> {
     authority.governance.as_ref()?.awaits_key.then(|| v1::Fault {
         repository: String::new(),
@@ -119,27 +132,29 @@ fn missing_key(authority: &Authority) -> Option<v1::Fault> {
 pub(super) fn sample<E: Engine>(context: &NodeContext<E>) {
     let is_due = context.step_timers.lock().as_ref().is_none_or(|it| it.sampled_at.elapsed() >= SAMPLE_INTERVAL);
     if is_due {
+        // Called only because it updates the timers.
         faults(context);
     }
 }
 
-/// The branches that a request holds up, and those on which a failed rollback is open.
+/// Updates the timers, and returns the faults: first the branches that a request holds up, then the branches on which a
+/// failed rollback is open, and last the verifiers' missing key.
 pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
     let term = context.raft.metrics().term;
-    let with_service = context.carriers.names_within(Duration::MAX);
-    let running = context.carriers.names_within(SILENCE_MAX);
+    let gates_with_service = context.carriers.names_within(Duration::MAX);
+    let running_gates = context.carriers.names_within(SILENCE_MAX);
     context.raft.read(|state| {
         let authority = &state.authority;
         let plan = authority.queue_plan(|_| true);
         let steps = plan.iter().map(|(entry, step)| (entry.id, step.clone())).collect();
-        let (ages, watched) = context.step_timers.update(term, steps, Monotonic::now());
+        let (ages, watched_for) = context.step_timers.update(term, steps, Monotonic::now());
         let mut stalled = BTreeMap::new();
         for ((entry, step), age) in plan.iter().zip(ages) {
             let gate = entry.request.executor_subject_id.to_string();
             let facts = Facts {
                 age,
-                has_service: with_service.contains(&gate),
-                is_gate_silent: watched > SILENCE_MAX && !running.contains(&gate),
+                has_service: gates_with_service.contains(&gate),
+                is_gate_silent: watched_for > SILENCE_MAX && !running_gates.contains(&gate),
                 has_error: context.step_errors.has(&entry.id),
                 lacks_runner: matches!(step, Step::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
             };
@@ -149,12 +164,12 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
                     repository: land.resource.repository.to_string(),
                     text: format!("{} {cause}", land.resource.reference),
                     next: format!("See redlatch queue show {}", entry.id),
-                    // No other landing waits for a ref that does not exist yet.
+                    // An empty `old` means that the ref does not exist yet. No other landing waits for such a ref.
                     is_blocking: !land.old.0.is_empty(),
                 });
             }
         }
-        let not_undone = authority.not_undone.iter().map(|(branch, _)| v1::Fault {
+        let failed_rollbacks = authority.not_undone.iter().map(|(branch, _)| v1::Fault {
             repository: branch.repository.to_string(),
             text: format!("a rollback of {} is still open, so persons decide every landing there", branch.reference),
             next: "Land the revert that redlatch red show names".to_owned(),
@@ -162,8 +177,8 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         });
         let mut stalled = Vec::from_iter(stalled.into_values());
         stalled.sort_by_key(|it| !it.is_blocking);
-        let of_branches = stalled.into_iter().take(BRANCHES_MAX).chain(not_undone.take(BRANCHES_MAX));
-        of_branches.chain(missing_key(authority)).collect()
+        let branch_faults = stalled.into_iter().take(BRANCHES_MAX).chain(failed_rollbacks.take(BRANCHES_MAX));
+        branch_faults.chain(missing_key(authority)).collect()
     })
 }
 

@@ -1,5 +1,8 @@
 //! The Submit call: checks that the caller may send the command, proposes it to Raft, and returns
 //! the journal's reply.
+//!
+//! To *admit* a command is to check its form and signatures, which needs no state. While this node handles a RED, the
+//! RED has *precedence*: the commands of clients pause briefly, so that they do not compete with it for the processor.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -49,8 +52,8 @@ pub(super) async fn submit<E: Engine>(
     let is_red = matches!(admitted, Command::LatchRed(_));
     if let Command::LatchRed(segment) = &admitted {
         failpoint::reach("node.red");
-        // Store the RED (a signed stop) before it is proposed. From now on this node signs no
-        // status that says *free* for what the RED covers.
+        // Remember the RED before proposing it. From here on, this node signs no status that
+        // reports the RED's scope as free.
         context.raft.read(|state| context.pending_reds.hold(segment, &state.authority));
         failpoint::reach("node.held");
     }
@@ -78,24 +81,24 @@ pub(super) async fn submit<E: Engine>(
     let mut answer = response(committed.outcome.reply, Some(committed.entry), committed.positions.clone());
     let wait = Duration::from_millis(receipt_wait_ms.into()).min(RECEIPT_WAIT_MAX);
     if !wait.is_zero() && !committed.positions.is_empty() {
-        let last = committed.positions.end - 1;
+        let last_leaf = committed.positions.end - 1;
         // If there is no receipt in time, the outcome is still a complete answer. The caller can
         // ask for the receipt later.
-        let required_signers = read::required_signers_at(context, last)?;
-        let receipt = context.raft.wait_receipt(last, required_signers, wait).await.ok();
+        let required_signers = read::required_signers_at(context, last_leaf)?;
+        let receipt = context.raft.wait_receipt(last_leaf, required_signers, wait).await.ok();
         answer.receipt = receipt.map(|receipt| receipt.to_string());
     }
     Ok(answer)
 }
 
-/// Refuses a command that the caller may not send, or that this leader has no space for.
+/// Refuses a command that the caller may not send, or that this leader has no disk space for.
 fn check_allowed<E: Engine>(context: &NodeContext<E>, role: Role, kind: CommandKind) -> Result<(), Status> {
     if !may_send(role, kind) {
         let text = format!("role {role} may not send {kind:?}");
         return Err(NoAnswer::Denied.status(text));
     }
     match context.disk.refuses(kind) {
-        // Without leadership the answer names the leader, which may have space.
+        // Only the leader refuses here. A follower goes on and refers the caller to the leader, which may have space.
         Some(why) if context.raft.leads() => {
             let text = format!("{why}; nothing happened, try again later");
             Err(NoAnswer::Unavailable.status(text))
@@ -104,8 +107,8 @@ fn check_allowed<E: Engine>(context: &NodeContext<E>, role: Role, kind: CommandK
     }
 }
 
-/// Checks form and signatures of a command. Client commands wait for a permit first, and commands of
-/// a stop do not.
+/// Checks the form and signatures of a command. A client's command first waits for a permit from `client_checks`, which
+/// limits how many such checks run at once. The commands of a stop do not wait.
 async fn admit_in_turn(
     client_checks: &Semaphore,
     precedence: &Precedence,
@@ -127,7 +130,7 @@ async fn admit_in_turn(
     admit(command)
 }
 
-/// Subject and event id of a client's command, from the signed envelope.
+/// Returns the subject and event id of a client's command, from its signed envelope. `None` for other kinds of command.
 fn origin(command: &Command) -> Option<(SubjectId, EventId)> {
     let envelope = match command {
         Command::FreezeIntent(freeze) => freeze.envelope.record(),
@@ -141,7 +144,8 @@ fn origin(command: &Command) -> Option<(SubjectId, EventId)> {
     Some((envelope.actor_id.clone(), envelope.event_id))
 }
 
-/// The first outcome of a client's command from the journal's leaves, and the position of its leaf.
+/// Searches the journal's leaves for the command that `subject` sent with this event id. Returns the reply that the
+/// command got when it was accepted, and the position of its leaf. `None` if no leaf records the command.
 pub(super) fn archived<E: Engine>(
     context: &NodeContext<E>,
     subject: &SubjectId,
@@ -161,7 +165,7 @@ pub(super) fn archived<E: Engine>(
     Ok(Some((accepted, position)))
 }
 
-/// The reply that the command of this event got.
+/// Reconstructs, from an event, the reply to the client's command that caused the event.
 fn first_outcome(event: &Event) -> Option<Accepted> {
     match event {
         Event::Frozen(digest, ..) => Some(Accepted::Frozen(*digest)),
@@ -180,6 +184,8 @@ fn refused_before_proposal(refusal: Refusal) -> SubmitResponse {
     response(Err(refusal), None, 0..0)
 }
 
+/// Builds a response without a receipt. `entry` is the Raft entry of the command, and `leaves` are the positions of the
+/// leaves that the command has appended.
 fn response(reply: Result<Accepted, Refusal>, entry: Option<EntryId>, leaves: Range<u64>) -> SubmitResponse {
     SubmitResponse {
         reply: Reply::from(reply).to_canonical(),

@@ -1,9 +1,12 @@
-//! Receives persons' answers and gates' receipts for a decision. Only the leader accepts them, and
-//! only valid ones.
+//! The Support call: receives what the decision on an intent needs. Only the leader accepts such *support*, and only if
+//! it is valid.
+//!
+//! An *answer* is a person's approval or decline. *Receipts* are gate receipts here: runners' signed results. A *pack*
+//! holds the git objects of a candidate. A git gate sends it so that the verifiers need not fetch the candidate.
 //!
 //! ```text
 //!   approval ─┬─▶ RecordApproval ─▶ journal, which keeps it for every later leader
-//!             └─▶ memory of this node, below the feature level of that command
+//!             └─▶ memory of this node, if the feature level is too low for RecordApproval
 //!   decline ────▶ RecordDecline ──▶ journal
 //!   receipts ───▶ memory of this node
 //!   pack ───────▶ the verifiers
@@ -32,10 +35,12 @@ use crate::coordinator::hint_about_pack;
 /// Time limit for the journal to record an answer.
 const RECORD_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Roles that may send approvals and receipts: those that may propose intents. A gate sends the receipts of a request.
+/// The roles that may send answers and receipts, which are the roles that may propose intents. In addition, a git gate
+/// may send receipts, which it does for landing requests.
 const SUPPORT_ROLES: [Role; 2] = [Role::Client, Role::Operator];
 
-/// Accepts an approval or receipts, or answers why they would not count.
+/// Accepts an approval, a decline, receipts or a pack. The response says why an answer or receipts were refused, or
+/// else how many approvals the intent has and needs.
 pub(super) async fn support<E: Engine>(
     context: &NodeContext<E>,
     role: Role,
@@ -85,6 +90,7 @@ pub(super) async fn support<E: Engine>(
         let ended = !authority.intents.contains_key(&intent);
         (given, authority.approvals_needed(intent), ended)
     });
+    // The state forgets a finished intent and its approvals. If the intent was authorized, report all as given.
     let ended_approved = ended && matches!(context.raft.find(&IndexKey::Authorized(intent).to_bytes()), Ok(Some(_)));
     let persons = if ended_approved { required } else { given };
     Ok(v1::SupportResponse {
@@ -108,7 +114,7 @@ fn forward<E: Engine>(context: &NodeContext<E>, pack: &v1::CandidatePack) -> Res
     Ok(())
 }
 
-/// Why exactly an authenticator's answer does not count. Empty if the refusal has another cause.
+/// Explains in detail why the passkey's signature in an answer was refused. Empty if the refusal has another cause.
 fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refusal) -> String {
     if !matches!(refusal, Refusal::BadAssertion | Refusal::CounterNotGreater) {
         return String::new();
@@ -147,8 +153,9 @@ async fn decline<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Re
     }
 }
 
-/// Has the journal record an answer. Proposes nothing that the journal would refuse or has recorded
-/// already, because such commands fill the log too.
+/// Proposes the command that records an answer, and returns the answer's intent or the journal's refusal. If the
+/// journal would refuse the answer or has recorded it already, nothing is proposed, because such a command would still
+/// take space in the Raft log.
 async fn record<E: Engine>(
     context: &NodeContext<E>,
     command: RawCommand,
@@ -158,9 +165,9 @@ async fn record<E: Engine>(
         Ok(admitted) => admitted,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    let expected = context.raft.read(|state| decide(&state.authority, &admitted));
-    if expected.events.is_empty() {
-        return Ok(recorded_intent(expected.reply));
+    let dry_run = context.raft.read(|state| decide(&state.authority, &admitted));
+    if dry_run.events.is_empty() {
+        return Ok(recorded_intent(dry_run.reply));
     }
     let proposed = context.raft.propose(Class::Client, command, RECORD_DEADLINE).await;
     match proposed {

@@ -1,7 +1,7 @@
 //! Identifies the running build by the digest of its executable.
 //!
-//! A test compares this digest with the file that it meant to start. So it refuses a stale binary instead of testing
-//! it.
+//! Services report this *build id*, and compare it with the builds that the organism has approved. A test compares it
+//! with the digest of the file that the test meant to start, and so never tests a stale binary.
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -1,5 +1,8 @@
 //! Reads a peer's identity from its X.509 certificate, and checks its organism, role, usage and pinned key.
 //!
+//! Here, a *leaf* is the peer's own certificate, as opposed to that of the certificate authority. The leaf holds the
+//! identity as a URI in its subject alternative name (SAN). An *admission* says which peers a connection accepts.
+//!
 //! Of the leaf, only the SAN URI, the extended key usages, the basic constraints, the validity and the key are read.
 //! The subject (CN) and the serial number identify nobody and are ignored. `transport::verify` has already checked the
 //! chain to the organism's authority.
@@ -25,7 +28,7 @@ pub enum End {
     Server,
 }
 
-/// Why a certificate is rejected. The peer chooses no text in these errors except its identity.
+/// Why a certificate is rejected. Apart from its identity, these errors contain no text that the peer controls.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAuthorised {
     /// It is not one X.509 certificate.
@@ -65,7 +68,7 @@ pub enum NotAuthorised {
         /// Who answered.
         found: String,
     },
-    /// A holder of a fixed role that has no pin.
+    /// The peer has no pin, although its role is *fixed*: node, verifier, sentinel and actuator always need a pin.
     #[error("{0} has no pinned key")]
     NotPinned(String),
     /// The right name with another key.
@@ -122,7 +125,7 @@ impl Leaf {
     }
 
     /// Reads the first certificate of a PEM text, and checks that the first certificate of `authority` has signed it.
-    /// `None` if the authority has not.
+    /// Returns `None` if the authority has not signed it.
     ///
     /// # Errors
     /// [`NotAuthorised`] if either text has no certificate, or as from [`Leaf::parse`].
@@ -150,7 +153,7 @@ impl Leaf {
         }
     }
 
-    /// Whether its extended key usages allow this end of a connection. A certificate without usages allows none.
+    /// Whether its extended key usages allow this end of a connection. A certificate without usages allows neither end.
     pub fn usable_by(&self, end: End) -> bool {
         match end {
             End::Client => self.client,
@@ -238,8 +241,8 @@ impl Admission {
 
 /// Pinned keys: for each `role/name`, the SHA-256 of each SubjectPublicKeyInfo that its holder may use.
 ///
-/// A holder of a fixed role needs a pin. For other roles a pin is optional, but binding if there is one. During a key
-/// change a name may have two pins.
+/// Nodes, verifiers, sentinel and actuator (the *fixed* roles) need a pin. For other roles a pin is optional, but it is
+/// enforced if it exists. During a key change a name may have two pins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pins(BTreeMap<(Role, String), BTreeSet<Digest>>);
 
@@ -265,7 +268,7 @@ impl Pins {
         for (holder, keys) in table {
             let (role, name) = holder.split_once('/').ok_or_else(|| NotAPin(holder.clone()))?;
             let role = Role::from_str(role).map_err(|_| NotAPin(holder.clone()))?;
-            // No process can have an invalid name, so its pin would silently have no effect.
+            // Reject an invalid name. No process can have such a name, so its pin would silently have no effect.
             PeerIdentity::new(OrganismId(Digest::ZERO), role, name).map_err(|_| NotAPin(holder.clone()))?;
             for key in keys {
                 let pasted = text::pasted_id(key);

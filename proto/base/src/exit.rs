@@ -106,7 +106,7 @@ impl<E: ProcessError> From<E> for Failure {
     }
 }
 
-/// Joins an error with its sources. Leaves out a source whose text is already there.
+/// Joins an error with its sources. Leaves out a source if the joined text already contains its message.
 pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

@@ -7,7 +7,7 @@
 //!
 //! Only the process's own `main` can install an observer. No setting, variable or cargo feature can do it. So users
 //! cannot pause a shipped binary, and tests run the same compiled code. `redlatch-failpoints` in `tests/` is the binary
-//! that installs an observer. `--version` of such a process says so. Step names are `process.step`.
+//! that installs an observer. Its `--version` output says that it is observed. Step names are `process.step`.
 
 use std::sync::OnceLock;
 
@@ -15,7 +15,7 @@ type Observer = Box<dyn Fn(&'static str) + Send + Sync>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
-/// Calls `observer` at every step that this process reaches from now on. Later calls have no effect.
+/// Calls `observer` at every step that this process reaches from now on. Only the first call installs an observer.
 pub fn observe(observer: impl Fn(&'static str) + Send + Sync + 'static) {
     let _ = OBSERVER.set(Box::new(observer));
 }

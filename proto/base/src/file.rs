@@ -1,8 +1,9 @@
 //! Writes files that survive power loss, and keeps private files private.
 //!
 //! [`replace_file`] is the only way in which this product replaces a file. A crash leaves the old file or the new one,
-//! never half of it. It writes a temporary file beside the target, syncs it, renames it and syncs the folder. The
-//! target is the file at the end of all links. It keeps its owner and its mode.
+//! never half of a file. The function *stages* the bytes: it writes and syncs a temporary file beside the target. Then
+//! it renames that file, and syncs the folder. The target is the file that remains after following all symbolic links.
+//! The target keeps its owner and its mode.
 //!
 //! For a file that a user names on the command line, use [`Destination`]: it can also be a pipe or a device.
 
@@ -26,7 +27,7 @@ use crate::waiting::{WaitNotice, waiting_for};
 pub use credentials::{CREDENTIALS, credentials};
 pub use destination::Destination;
 
-/// Most symbolic links that lead from a name to a file, as in the system itself.
+/// Most symbolic links to follow from a name to its file. Linux has the same limit.
 const LINKS_MAX: usize = 40;
 
 /// Largest file that [`read_file`] and [`read_private`] read. Keys, receipts and records are much smaller.
@@ -122,8 +123,8 @@ fn size(bytes: Option<u64>, bytes_max: u64) -> String {
 }
 
 impl FileError {
-    /// Turns the system's error into [`FileError::Io`], or into [`FileError::Missing`] if the file to `read` does not
-    /// exist.
+    /// Returns a function that turns the system's error into [`FileError::Io`]. If `verb` is `read` and the file does
+    /// not exist, the result is [`FileError::Missing`] instead.
     pub fn io(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
         let path = path.to_owned();
         move |source| match source.kind() {
@@ -203,8 +204,8 @@ pub fn create_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), File
     }
 }
 
-/// Renames a staged file on a filesystem without hard links, such as FAT on a USB stick. A crash in between leaves an
-/// empty file.
+/// Puts a staged file in place on a filesystem without hard links, such as FAT on a USB stick. First reserves the name
+/// with an empty file, and then renames the staged file over it. A crash between the two steps leaves the empty file.
 fn create_without_hard_link(staged: &Path, path: &Path) -> io::Result<()> {
     OpenOptions::new().write(true).create_new(true).open(path)?;
     fs::rename(staged, path)
@@ -212,7 +213,7 @@ fn create_without_hard_link(staged: &Path, path: &Path) -> io::Result<()> {
 
 /// Follows all links. Returns the last path, and its metadata if it exists.
 fn find(path: &Path) -> Result<(PathBuf, Option<Metadata>), FileError> {
-    // Use the given name here: the system then refuses links that another user left in a shared folder.
+    // Let the system follow the links of the given name. It refuses links that another user left in a shared folder.
     let found = match fs::metadata(path) {
         Ok(found) => Some(found),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -246,8 +247,8 @@ fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
     Err(FileError::io("find", &path)(io::Error::other("too many links")))
 }
 
-/// Writes and syncs a temporary file beside `path`. The caller then renames it to `path`, which now has the metadata
-/// `old`.
+/// Writes and syncs a temporary file beside `path`, and returns its name. The caller then moves that file to `path`.
+/// `old` is the metadata of the file that will be replaced, or `None` if there is no such file.
 fn stage(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> Result<PathBuf, FileError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
@@ -297,7 +298,7 @@ fn copy_owner_and_mode(file: &File, old: &Metadata, access: Access) -> io::Resul
         let group_kept =
             fchown(file, Some(old.uid()), Some(old.gid())).or_else(|_| fchown(file, None, Some(old.gid())));
         if group_kept.is_err() {
-            // The group bits were meant for another group.
+            // Drop the group's permissions, because they were meant for the old group.
             mode &= 0o707;
         }
     }
@@ -307,7 +308,7 @@ fn copy_owner_and_mode(file: &File, old: &Metadata, access: Access) -> io::Resul
     file.set_permissions(Permissions::from_mode(mode))
 }
 
-/// Appends `ending` to the file's name. So `a.one` and `a.two` get different names.
+/// Returns `path` with `ending` appended. The existing extension stays, so `a.one` and `a.two` give different results.
 pub fn beside(path: &Path, ending: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(ending);
@@ -333,7 +334,7 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
     read_at_most(path, FILE_BYTES_MAX)
 }
 
-/// Reads a file. Checks its size first.
+/// Reads a file, and refuses it if it has more than `bytes_max` bytes.
 pub fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, FileError> {
     let _notice = notice_for_slow_input(path);
     let file = File::open(path).map_err(FileError::io("read", path))?;
@@ -350,7 +351,7 @@ fn read_into(bytes: &mut Vec<u8>, file: File, path: &Path, bytes_max: u64) -> Re
     }
     // Allocate the whole buffer at once: a growing buffer would leave copies of a secret in memory.
     bytes.reserve_exact(usize::try_from(size).unwrap_or(0).saturating_add(1));
-    // A pipe or a device does not tell its size.
+    // A pipe or a device does not report its size. So read one byte more than the limit, to detect a longer input.
     let read = file.take(bytes_max.saturating_add(1)).read_to_end(bytes);
     let length = read.map_err(FileError::io("read", path))? as u64;
     if length > bytes_max { Err(too_large(None)) } else { Ok(()) }
@@ -373,7 +374,8 @@ pub fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     }
 }
 
-/// Prepares a notice for the user, in case the input takes long: a pipe or a terminal is read until its writer ends.
+/// Prepares a notice that tells the user what the process is waiting for, in case the read takes long. A pipe or a
+/// terminal is read until its writer closes it. Returns `None` for other files.
 fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
     let kind = fs::metadata(path).ok()?.file_type();
     let may_block = kind.is_fifo() || kind.is_char_device() || kind.is_socket();
@@ -386,11 +388,12 @@ fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
 /// [`FileError::TooOpen`] if group or others have any permission, [`FileError::Missing`], [`FileError::Io`].
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let _notice = notice_for_slow_input(path);
+    // If only the file's TPM-sealed form exists, read the secret from there.
     if sealed::replaces(path) {
         return sealed::open(&sealed::path_of(path));
     }
     let file = File::open(path).map_err(FileError::io("read", path))?;
-    // Check the open file, because its name may lead to another file by now.
+    // Check the permissions of the open file and not of the path, because the path may lead to another file by now.
     let metadata = file.metadata().map_err(FileError::io("read", path))?;
     let mode = metadata.permissions().mode() & 0o7777;
     if mode & 0o077 != 0 && !is_credential(path, credentials().as_deref()) {
@@ -401,8 +404,8 @@ pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     Ok(bytes)
 }
 
-/// Whether the service manager provides this file. The manager restricts access by an access list, which the file's
-/// mode does not show.
+/// Whether the file is in `folder`, where the service manager provides credentials. Such a file is private whatever its
+/// mode says, because the manager restricts access with an access list.
 fn is_credential(path: &Path, folder: Option<&Path>) -> bool {
     folder.is_some_and(|folder| path.parent() == Some(folder))
 }

@@ -1,4 +1,5 @@
-//! Settings with which a process can run, but which cannot do what they say.
+//! Finds *flaws* in a configuration. A flaw is a setting with which the process can run, but which cannot work as
+//! written, such as one address for two different peers.
 //!
 //! A flaw never prevents a start: an upgrade must not take down a process that ran before. The process logs the flaw
 //! and counts it in a metric. `config check` refuses the flaw, unless the operator may have a reason to keep it.
@@ -8,7 +9,7 @@ use std::path::Path;
 
 use crate::setup;
 
-/// A setting that cannot do what it says.
+/// A setting that cannot work as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flaw {
     /// Names the setting, what is wrong, and what to write.
@@ -39,7 +40,7 @@ impl<'a> Addresses<'a> {
         self
     }
 
-    /// Adds one address. An empty one is not set.
+    /// Adds one address. An empty address means that the key is not set, and is ignored.
     #[must_use]
     pub fn single(mut self, key: &str, address: &str) -> Addresses<'a> {
         self.push(key.to_owned(), None, address);
@@ -57,8 +58,8 @@ impl<'a> Addresses<'a> {
         }
     }
 
-    /// Finds processes that share an address. A later member may have taken over the address of a removed one, so
-    /// only two founding members at one address are certainly wrong.
+    /// Returns the flaws for processes that share an address. Such a flaw is tolerated unless both processes are
+    /// founding members, because a later member may have taken over the address of a removed member.
     pub fn flaws(&self, genesis: &Path) -> Vec<Flaw> {
         let genesis = setup::read_genesis(genesis).ok();
         let roster = genesis.as_ref().map(|it| &it.record().roster);

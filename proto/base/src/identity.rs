@@ -57,7 +57,7 @@ impl Role {
         <Role as strum::VariantNames>::VARIANTS[self as usize]
     }
 
-    /// The role of a subject of this kind. Persons and agents share one.
+    /// The role of a subject of this kind. Persons and agents share the role `client`.
     pub const fn of_subject(kind: ActorKind) -> Role {
         match kind {
             ActorKind::Agent | ActorKind::Human => Role::Client,
@@ -121,7 +121,7 @@ pub enum NotAnIdentity {
     /// It does not consist of organism, role and name.
     #[error("it is not spiffe://<organism>/<role>/<name>")]
     Shape,
-    /// The trust domain is not 64 lower-case hex digits.
+    /// The organism (in SPIFFE terms, the trust domain) is not 64 lower-case hex digits.
     #[error("its organism is not 64 lower-case hex digits")]
     Organism,
     /// The role is unknown.
@@ -167,9 +167,11 @@ impl<'de> Deserialize<'de> for PeerIdentity {
 }
 
 fn is_name(text: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-    let first = text.bytes().next().is_some_and(plain);
-    first && text.len() <= NAME_LEN_MAX && text.bytes().all(|byte| plain(byte) || matches!(byte, b'.' | b'_' | b'-'))
+    let is_letter_or_digit = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let has_valid_start = text.bytes().next().is_some_and(is_letter_or_digit);
+    has_valid_start
+        && text.len() <= NAME_LEN_MAX
+        && text.bytes().all(|byte| is_letter_or_digit(byte) || matches!(byte, b'.' | b'_' | b'-'))
 }
 
 #[cfg(test)]

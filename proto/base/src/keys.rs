@@ -3,7 +3,9 @@
 //! `openssl genpkey -algorithm ed25519` writes the same format. Keys leave this module only as [`SigningKey`]. The
 //! caller decides what a key may sign.
 //!
-//! The key of the root or of a service can be in a PKCS #11 token. Its file then holds only a reference to it.
+//! The key of the root or of a service can be in a PKCS #11 *token*, a device that signs and never reveals its key. The
+//! key's file then holds only a *reference*, which says where to find the key. To *seal* a record here means to sign it
+//! and wrap it in an envelope.
 
 pub mod backup;
 mod token;
@@ -56,7 +58,7 @@ pub enum KeyError {
     /// The file begins like a reference to a token, but is invalid.
     #[error("{} is not a valid reference to a key in a PKCS #11 token", .0.display())]
     BadReference(PathBuf),
-    /// The caller cannot use a token.
+    /// The file refers to a token, but the caller needs a key whose secret is in the file.
     #[error("{} refers to a PKCS #11 token: only the root, nodes, verifiers, sentinel and actuator can use one", .0.display())]
     InToken(PathBuf),
     /// The key exists already, but not in the requested token.
@@ -104,7 +106,7 @@ impl ProcessError for KeyError {
     }
 }
 
-/// Reads a key that is in its file, and so never fails to sign.
+/// Reads a key whose secret is in the file, and refuses a reference to a token. So the returned key can always sign.
 ///
 /// # Errors
 /// [`KeyError::File`] if the file is missing or not private, [`KeyError::NotAKey`] if it holds something else.
@@ -123,7 +125,8 @@ pub fn open_key(path: &Path, timeout: Duration) -> Result<SigningKey, KeyError> 
     Ok(read(path)?.open(timeout))
 }
 
-/// Reads a key, or generates it. With a token, the key must be in that token. `purpose` labels a new key there.
+/// Reads a key, or generates it if its file is missing. If `token` is given, a new key is generated in that token, and
+/// an existing key must be in it. `purpose` becomes part of a new key's label in the token.
 ///
 /// # Errors
 /// As [`load_key`], [`KeyError::Token`] or [`KeyError::NotInToken`].
@@ -143,7 +146,8 @@ pub fn open_or_create_key(
     }
 }
 
-/// Generates a new key in a token, and writes the reference. The file is private, because it names a library to load.
+/// Generates a new key in a token, and writes the reference to `out`. That file is private, because it names a library
+/// that the process will load.
 ///
 /// # Errors
 /// [`KeyError::Token`] or [`KeyError::File`]. An existing file is never overwritten.
@@ -163,7 +167,7 @@ pub fn create_key_in(
     Ok(token::open(reference, COMMAND_TIMEOUT))
 }
 
-/// Signs a record. While a token works, the caller's task can do other things.
+/// Signs a record. A token signs on a blocking thread, so the caller's task can do other things meanwhile.
 ///
 /// # Errors
 /// [`CannotSign`] if the token fails.
@@ -179,7 +183,7 @@ pub async fn seal<T: Record + Send + 'static>(
     world::blocking(move || Envelope::try_seal(scope, &key, &record)).await
 }
 
-/// Signs a record that must not be lost. Waits for a token without a time limit.
+/// Signs a record that must not be lost. If the key's token fails, retries without a time limit.
 pub async fn seal_when_able<T: Record + Clone + Send + 'static>(scope: Scope, key: &SigningKey, record: T) -> Envelope {
     loop {
         match seal(scope, key, record.clone()).await {
@@ -222,7 +226,7 @@ fn read(path: &Path) -> Result<KeyFile, KeyError> {
     parse_pem(text).map(KeyFile::Secret).ok_or_else(refuse)
 }
 
-/// Reads the text of a key's file. `None` if it is no private key.
+/// Parses the text of a key's file. `None` if the text is not an Ed25519 private key.
 pub fn parse_pem(text: &str) -> Option<SigningKey> {
     let key = ed25519_dalek::SigningKey::from_pkcs8_pem(text.trim()).ok()?;
     Some(SigningKey::from_seed(*Zeroizing::new(key.to_bytes())))

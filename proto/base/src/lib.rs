@@ -7,11 +7,11 @@
 //!   keys, file: survive power loss                                                caller(&request)
 //! ```
 //!
-//! With `--cfg madsim` the same names run in a simulation. There the transport has no TLS, and time and randomness come
+//! With `--cfg madsim`, the same API runs in a simulation. There the transport has no TLS, and time and randomness come
 //! from the seed. So code above this crate needs no `cfg`.
 //!
-//! This crate must not decide what a caller may do, or know a method of the cluster. Laptops build it, so it must not
-//! depend on a database, a command line parser or a log subscriber.
+//! This crate must not decide what a caller may do, or know the RPC methods of the cluster. It is also built for the
+//! client tools on laptops, so it must not depend on a database, a command line parser or a log subscriber.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,6 @@
 //! Names of metrics, checked at compile time: `redlatch_<subsystem>_<what>_<unit>`, in lower case.
 
+// Defines one type of name for each kind of metric. The literal after the type says whether its names end in `_total`.
 macro_rules! names {
     ($($(#[$doc:meta])* $name:ident $ends_in_total:literal;)*) => {$(
         $(#[$doc])*
@@ -52,6 +53,7 @@ const fn is_metric_name(name: &str) -> bool {
         }
         at += 1;
     }
+    // At least `redlatch`, subsystem, what and unit.
     parts >= 4
 }
 

@@ -1,4 +1,5 @@
-//! Asks a sentinel, an actuator or a verifier which build and policy it runs. `redlatch-service` answers.
+//! The client side of the Meet call, which asks another *party* (a sentinel, an actuator or a verifier) which build and
+//! policy it runs. The caller may report its own build and policy too. The server side is in `redlatch-service`.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::world;
 pub struct PartyInfo {
     /// Its build and policy.
     pub runs_as: ReportedPins,
-    /// How the caller differs from what the roster pins. Empty if it does not.
+    /// How the caller's build or policy differs from what the roster pins. Empty if there is no difference.
     pub objection: String,
     /// Its certificate. Older builds do not send it.
     pub certificate: Option<Validity>,
@@ -48,13 +49,13 @@ pub async fn meet(link: &Link, own: Option<&ReportedPins>, within: Duration) -> 
     })
 }
 
-/// The digests as a message.
+/// Converts the digests of build and policy into their gRPC message.
 pub fn to_wire(runs: &ReportedPins) -> v1::RunsAs {
     let bytes = |digest: Digest| digest.0.to_vec();
     v1::RunsAs { build: bytes(runs.build), builds: bytes(runs.builds), policy: bytes(runs.policy) }
 }
 
-/// The digests of a message. `None` if one has a wrong length.
+/// Reads the digests of build and policy from their gRPC message. `None` if a digest has the wrong length.
 pub fn from_wire(runs: &v1::RunsAs) -> Option<ReportedPins> {
     let digest = |bytes: &[u8]| bytes.try_into().ok().map(Digest);
     Some(ReportedPins { build: digest(&runs.build)?, builds: digest(&runs.builds)?, policy: digest(&runs.policy)? })

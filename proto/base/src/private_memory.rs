@@ -27,7 +27,7 @@ impl ProcessError for Unprotected {
 /// Protects this process's memory. Every binary calls this first, before it reads a key.
 pub fn protect() -> Result<(), Unprotected> {
     platform::deny_debuggers().map_err(Unprotected)?;
-    // Keep the upper limit: commands that this process starts may want core files, such as an attested test.
+    // Lower only the soft limit. A command that this process starts, such as an attested test, may want core files.
     let limit = Rlimit { current: Some(0), maximum: getrlimit(Resource::Core).maximum };
     setrlimit(Resource::Core, limit).map_err(|error| Unprotected(error.into()))
 }

@@ -91,7 +91,7 @@ impl ProcessError for SetupFailure {
     }
 }
 
-/// Refuses the first path that is empty.
+/// Checks that each of these settings, given as key and path, is set. The error names the first empty path's key.
 pub fn require_paths<'a>(paths: impl IntoIterator<Item = (&'static str, &'a PathBuf)>) -> Result<(), SetupFailure> {
     let mut paths = paths.into_iter();
     match paths.find(|(_, path)| path.as_os_str().is_empty()) {
@@ -124,7 +124,7 @@ pub fn read_policy(path: &Path) -> Result<Policy, SetupFailure> {
     text::trust_policy(&bytes).map_err(|error| SetupFailure::setting("policy", format!("no trust policy: {error}")))
 }
 
-/// Opens the genesis, and checks that certificate and trust policy belong to its organism.
+/// Returns the verified genesis, after checking that certificate and trust policy belong to its organism.
 ///
 /// # Errors
 /// [`SetupFailure`] that names the part that does not fit.
@@ -147,7 +147,8 @@ pub fn check_organism(genesis: OrganismId, credentials: &Credentials) -> Result<
     Err(SetupFailure::WrongOrganism { genesis, certificate })
 }
 
-/// The genesis, if the root that it names has signed it for its own scope.
+/// Verifies a genesis. Returns `None` unless it is signed by the root key that it names, and for the signing scope that
+/// the genesis itself defines.
 pub fn signed_genesis(envelope: &Envelope) -> Option<Signed<GenesisV1>> {
     let signed: Signed<GenesisV1> = envelope.open().ok()?;
     let genesis = signed.record();

@@ -1,7 +1,8 @@
 //! Ids as people type them: the first digits of an id, or all of them.
 //!
-//! [`ShortId::select`] is the only rule that turns digits into an id. Its callers supply the candidates. A digest that
-//! pins or confirms something must not use this type, because a lookup would replace the user's check.
+//! [`ShortId::select`] is the only rule that turns digits into an id. Its callers supply the candidates. Do not use
+//! this type for a digest with which a user pins or confirms something. The lookup would fill in the very digits that
+//! the user is meant to check.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -50,7 +51,7 @@ pub enum LookupError {
 }
 
 impl LookupError {
-    /// The error for a text that matches all these ids. Each id comes with a few words about it.
+    /// The error for a text that matches all these ids. Each id is paired with a short description.
     pub fn ambiguous<T: Display>(
         kind: &'static str,
         typed: &str,
@@ -108,7 +109,8 @@ impl ShortId {
         id.to_string().starts_with(&self.0)
     }
 
-    /// The only id that starts with these digits. Each candidate comes with a few words about it, and may be repeated.
+    /// Returns the only candidate whose id starts with these digits. Each candidate is an id with a short description
+    /// for the error message. The same id may occur several times.
     ///
     /// # Errors
     /// [`LookupError`] if no id matches, or if several ids match.

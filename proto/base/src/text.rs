@@ -1,10 +1,13 @@
-//! Decodes text files that people edit, in every form in which editors save them.
+//! Decodes text files that people edit, in every form in which editors save them. Also cleans up pasted ids, and
+//! shortens lists for messages.
 //!
 //! ```text
 //!   bytes ─▶ UTF-8, no byte-order mark, lines end in LF ─▶ parser ─▶ value
 //!     └─ UTF-16 or another encoding: refused by name          └─ refused: the parser's error, and a typographic
 //!                                                                character that may have caused it
 //! ```
+//!
+//! A *typographic* character is one that a word processor puts in place of a plain one, such as a curly quote.
 //!
 //! A byte-order mark, CRLF line ends and a missing last line end have no meaning in the files that this product reads.
 //! Nothing else is changed. A caller that needs a digest or a signature must take it over the original bytes.
@@ -20,7 +23,7 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// Why bytes are not text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// Windows editors call this encoding "Unicode".
+    /// The file is in UTF-16, which Windows editors call "Unicode".
     #[error("the file is encoded in UTF-16: save it as UTF-8")]
     Utf16,
     /// Another encoding, or not text at all.
@@ -53,7 +56,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// The position after `before`.
+    /// The position of the character that follows the text `before`.
     fn after(before: &str) -> Position {
         let line = before.rsplit('\n').next().unwrap_or_default();
         Position { line: 1 + before.matches('\n').count(), column: 1 + line.chars().count() }
@@ -68,12 +71,12 @@ impl fmt::Display for Position {
 
 /// Whether bytes are UTF-16 text.
 pub fn is_utf16(bytes: &[u8]) -> bool {
-    let marked = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
-    // Without a mark, every other byte of ASCII text is zero.
-    marked || matches!(bytes, [0, 1..=255, ..] | [1..=255, 0, ..])
+    let has_byte_order_mark = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
+    // In UTF-16, every second byte of ASCII text is zero. That reveals a file without a byte-order mark.
+    has_byte_order_mark || matches!(bytes, [0, 1..=255, ..] | [1..=255, 0, ..])
 }
 
-/// Removes a byte-order mark. This is enough for PEM, and makes no copy of a secret.
+/// Removes a byte-order mark. PEM needs no further decoding, and this function never copies a secret.
 pub fn without_byte_order_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
@@ -181,6 +184,7 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
         for (column, (at, character)) in line.char_indices().enumerate() {
             let found = Plain::replacement_of(character)
                 .map(|_| Typographic { position: Position { line: index + 1, column: column + 1 }, character });
+            // `quote` is the character that opened the current string, or `None` outside a string.
             match quote {
                 None if line[at..].starts_with(comment) => break,
                 None if found.is_some() => return found,
@@ -208,7 +212,8 @@ pub fn pasted_id(text: &str) -> Option<String> {
     is_id.then(|| digits.to_ascii_lowercase())
 }
 
-/// At most `max` lines. If there are more, the last line counts those that are left out. Sort the lines first.
+/// Shortens a list to at most `max` lines. If it is longer, the last line of the result says how many lines are left
+/// out. The first lines are kept, so the caller should sort the list.
 pub fn cut_list(lines: impl IntoIterator<Item = String>, max: usize) -> Vec<String> {
     let mut lines = Vec::from_iter(lines);
     if lines.len() > max {

@@ -1,12 +1,13 @@
 //! What `--version` prints: the release, and the commit from which the program was built.
 //!
-//! Each `main` passes the commit in. If a library read it, every commit would compile all crates again.
+//! Each `main` passes the commit in. If a library read the commit, every new commit would force all crates to be
+//! recompiled.
 
 use std::sync::OnceLock;
 
 static VERSION: OnceLock<String> = OnceLock::new();
 
-/// Names this program's commit. Call it first in `main`, with `option_env!("SOURCE_COMMIT")`.
+/// Records the commit from which this program was built. Call it first in `main`, with `option_env!("SOURCE_COMMIT")`.
 pub fn set_commit(commit: Option<&str>) {
     VERSION.get_or_init(|| describe(commit));
 }

@@ -1,6 +1,6 @@
 //! Tells the user what a process waits for, if the wait takes long.
 //!
-//! Without it, a command that reads from a silent pipe looks as if it hangs.
+//! Without this notice, a command that reads from a silent pipe looks as if it hangs.
 
 use std::io::Write;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! The decision logic (the `core` crates) gets time and randomness as arguments. Only the code around it calls this
-//! module. No decision rests on the wall clock of one process, because it may be wrong. Signed clock readings, logs and
-//! certificate checks use it.
+//! module. No decision rests on the wall clock of one process, because it may be wrong. The wall clock is for signed
+//! clock readings, logs and certificate checks.
 
 #[cfg(madsim)]
 mod skewed_clock;
@@ -43,8 +43,9 @@ fn wall_time() -> Duration {
 
 /// Returns the pause before the next round of a poll: at most `interval`, whatever the wall clock says.
 ///
-/// The pause ends at a multiple of `interval` on the wall clock. So the polls of a machine share their wake-ups, which
-/// cost more than their work. Do not use it for retries or elections. A simulated process pauses for the whole interval.
+/// The pause ends at a multiple of `interval` on the wall clock. So all polls on a machine wake up together, which
+/// saves work because a wake-up costs more than the poll itself. Do not use this function for retries or elections. A
+/// simulated process pauses for the whole interval.
 pub fn poll_pause(interval: Duration) -> Duration {
     if cfg!(madsim) { interval } else { until_multiple(wall_time(), interval) }
 }
@@ -84,7 +85,7 @@ impl Monotonic {
     }
 }
 
-/// The deadline passed first.
+/// The deadline passed before the future finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("deadline passed")]
 pub struct DeadlinePassed;

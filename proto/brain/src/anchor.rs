@@ -1,4 +1,5 @@
-//! The place that an answer or a record names.
+//! An *anchor* is the place in a repository to which one of the brain's answers or records points: a range of lines in
+//! one file at one commit. Its digest reveals whether these lines have changed since.
 
 use std::fmt;
 
@@ -20,7 +21,7 @@ pub struct Anchor {
     pub digest: String,
 }
 
-/// Prints `PATH:FIRST-LAST`, which a request takes as an anchor.
+/// Prints `PATH:FIRST-LAST`, the form in which a request can name an anchor.
 impl fmt::Display for Anchor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}-{}", self.path, self.lines.first, self.lines.last)

@@ -1,4 +1,9 @@
 //! What the brain answers. An answer is unsigned advice, and permits nothing.
+//!
+//! All requests share one answer type, and each fills only the members that apply to it. `seek` (a search), `north`
+//! (the orientation at the start of a task) and `impact` (what depends on a file or symbol) are requests in
+//! `request.rs`.
+//! A *hit* is one place that the brain has found, and the *verdict* says how far the caller can rely on the hits.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,6 @@
-//! What a provider reads from one file.
+//! An *extraction* is what the brain reads from one file: its definitions, used names, imports and citations. The
+//! brain builds its graph of a repository from these. A *provider* here is the parser for one kind of file, such as
+//! Rust or PDF.
 
 use minicbor::{Decode, Encode};
 use schemars::JsonSchema;

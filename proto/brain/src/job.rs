@@ -1,4 +1,7 @@
-//! Long jobs. The comments of the request are also the texts of the tool for agents.
+//! The request and the answer about the *jobs* of the brain's service. A job is work that can take long: an *ingest*,
+//! which reads a branch into the brain's index, or the call of a tool.
+//!
+//! Agents see the doc comments of `Jobs` as the description of their tool.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,7 +22,7 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Why a clone does not answer this request.
+    /// The error if the brain runs on a local clone. Only the brain's service has jobs.
     pub const NEEDS_SERVICE: &str = "a clone has no jobs: ask the service, which `brain` names in your configuration";
 
     /// Checks that the members fit together. The error says what to change.

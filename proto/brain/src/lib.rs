@@ -5,6 +5,9 @@
 //!   ingest ── path, bytes ─▶ Extractor ── Extraction ─▶ snapshot
 //! ```
 //!
+//! The *tool* is the command `redlatch`, and the *door* offers the tools for agents. An *ingest* reads the files of a
+//! commit into a *snapshot*, the brain's index.
+//!
 //! This crate has only data. It must not parse a file or read a repository, so every program may link it.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,10 @@
-//! Authored records and proof marks. The comments of the requests are also the texts of the tools for agents.
+//! The requests and answers with which agents write to the brain, and read back what was written.
+//!
+//! A *record* is something that an author has signed and the brain keeps, such as a note or a lock. Its *anchors* are
+//! the places in the repository that it is about. The *impact* of a file is what depends on that file. A *proof mark*
+//! shows that an agent was told this impact, and `Apply` needs such a mark for each file that it changes.
+//!
+//! Agents see the doc comments of the requests as the descriptions of their tools.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,8 @@
-//! Reports about a whole snapshot: whether its documents are true, and how its files form blocks.
+//! Two reports of the brain about a whole snapshot, which is its index of one commit or work tree.
+//!
+//! The request `Documents` gets the answer `Truth`: whether the paths, symbols and links that documents mention (their
+//! *citations*) still exist unchanged. The request `Blocks` gets the answer `Xray`: which files could form new blocks,
+//! and where the code has drifted from the ratified blocks.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! What a caller can ask. The comments of the members are also the texts of the tools for agents.
+//! The requests that a caller can send to the brain. Agents see the doc comments of the requests' members as the
+//! descriptions in their tools.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Finds literals in policies that can never match.
+//! Finds the literals in a policy that no intent can ever match. `Policies::parse` calls this after Cedar's validator.
 //!
 //! Cedar's validator checks only types. It accepts `context.risk == "High"` as a comparison of two strings, although no
 //! risk is spelled like that. A `forbid` with this condition would forbid nothing.
@@ -20,21 +20,22 @@ use crate::value::tier_number;
 /// A comparison with a literal that never occurs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ImpossibleLiteral {
-    /// Whether the comparison can never be true. If not, the policy works, and only the literal is useless.
+    /// Whether the comparison can never be true. If `false`, the comparison still works, and only this literal is
+    /// useless.
     pub(crate) is_never: bool,
     /// The comparison, the literal, and the values that can occur.
     pub(crate) text: String,
 }
 
-/// Returns every comparison of a policy with a literal that never occurs.
+/// Returns each comparison in the policy that has a literal which never occurs.
 ///
 /// # Errors
-/// A message if the library cannot show the syntax of the policy.
+/// A message if the Cedar library cannot produce the policy's syntax tree.
 pub(crate) fn impossible_literals(policy: &Policy) -> Result<Vec<ImpossibleLiteral>, String> {
     let syntax = policy.to_pst().map_err(|fault| fault.to_string())?;
     let template = syntax.body();
     let mut found = Vec::new();
-    for text in in_scope(template).into_iter().filter_map(invalid_entity) {
+    for text in entities_in_head(template).into_iter().filter_map(invalid_entity) {
         found.push(ImpossibleLiteral { is_never: true, text });
     }
     for clause in template.clauses() {
@@ -45,7 +46,7 @@ pub(crate) fn impossible_literals(policy: &Policy) -> Result<Vec<ImpossibleLiter
 }
 
 /// Entities in the head of a policy: its principal and its resource.
-fn in_scope(template: &Template) -> Vec<&EntityUID> {
+fn entities_in_head(template: &Template) -> Vec<&EntityUID> {
     use PrincipalConstraint as Principal;
     use ResourceConstraint as Resource;
     let principal = match &template.principal {
@@ -78,6 +79,7 @@ fn invalid_entity(entity: &EntityUID) -> Option<String> {
     Some(format!("{entity} never occurs: {fault}"))
 }
 
+/// Adds the impossible literals in `expression`, and in all its subexpressions, to `found`.
 fn collect_faults(expression: &Expr, found: &mut Vec<ImpossibleLiteral>) {
     let fault = match expression {
         Expr::BinaryOp { op, left, right } => check_comparison(*op, left, right),
@@ -125,22 +127,24 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
     if !compares_values {
         return None;
     }
-    // With `needs_all`, one impossible literal makes the comparison false.
+    // Checks one side, `literals`, against the other side, `value`. `needs_all` says that every literal must match, so
+    // a single impossible literal makes the comparison false.
     let check = |value: &Expr, literals: &Expr, needs_all: bool| {
         let attribute = Attribute::of(value);
-        let all = literals_in(literals);
-        let never = all.iter().filter_map(|it| match it {
+        let all_literals = literals_in(literals);
+        let faults = all_literals.iter().filter_map(|it| match it {
             Literal::EntityUID(entity) => invalid_entity(entity),
             other => attribute.as_ref()?.check_literal(other),
         });
-        let never: Vec<String> = never.collect();
-        let can_hold = operator == BinaryOp::NotEq || (never.len() < all.len() && !needs_all);
-        let text = never.into_iter().next()?;
+        let faults: Vec<String> = faults.collect();
+        let has_possible_literal = faults.len() < all_literals.len();
+        let can_hold = operator == BinaryOp::NotEq || (has_possible_literal && !needs_all);
+        let text = faults.into_iter().next()?;
         Some(ImpossibleLiteral { is_never: !can_hold, text })
     };
-    let is_set = |it: &Expr| operator == BinaryOp::Eq && matches!(it, Expr::Set(_));
-    let needs_all = operator == BinaryOp::ContainsAll || is_set(right);
-    check(left, right, needs_all).or_else(|| check(right, left, is_set(left)))
+    let is_equality_with_set = |it: &Expr| operator == BinaryOp::Eq && matches!(it, Expr::Set(_));
+    let needs_all = operator == BinaryOp::ContainsAll || is_equality_with_set(right);
+    check(left, right, needs_all).or_else(|| check(right, left, is_equality_with_set(left)))
 }
 
 /// Checks a `like` pattern. Returns a fault if no value of the attribute matches.
@@ -181,7 +185,8 @@ const HEX: &str = "0123456789abcdef";
 const NAME: &str = "abcdefghijklmnopqrstuvwxyz0123456789._-/";
 
 impl Attribute {
-    /// Returns the attribute that an expression reads. A set with one element counts as that element.
+    /// Returns the attribute that an expression reads, or `None` unless it reads an attribute with limited values. A
+    /// set with one element is treated like that element.
     fn of(expression: &Expr) -> Option<Attribute> {
         fn words<T: Copy>(all: &[T], word: fn(T) -> &'static str) -> Values {
             Values::Words(all.iter().map(|it| word(*it)).collect())
@@ -283,9 +288,9 @@ fn matches_pattern(word: &str, pattern: &[PatternElem]) -> bool {
         PatternElem::Char(character) => Some(*character),
         PatternElem::Wildcard => None,
     };
-    let between = pattern.split(|it| character(it).is_none());
-    let between: Vec<String> = between.map(|part| part.iter().filter_map(character).collect()).collect();
-    match &between[..] {
+    let fixed_parts = pattern.split(|it| character(it).is_none());
+    let fixed_parts: Vec<String> = fixed_parts.map(|part| part.iter().filter_map(character).collect()).collect();
+    match &fixed_parts[..] {
         [first, middle @ .., last] => {
             let Some(word) = word.strip_prefix(first.as_str()) else { return false };
             let Some(mut rest) = word.strip_suffix(last.as_str()) else { return false };

@@ -1,4 +1,5 @@
-//! Parses, validates and evaluates Cedar policies.
+//! Parses, validates and evaluates Cedar policies. A verifier or the sentinel parses its policy file at startup, and
+//! then asks the policies about each intent.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
@@ -49,10 +50,11 @@ pub enum BadPolicies {
 pub struct Answer {
     /// Whether a policy permits the request and none forbids it.
     pub permitted: bool,
-    /// The policies that decided, by the annotation `@id("…")` or by position in the file. Empty if no policy permits.
+    /// The policies that decided, by the annotation `@id("…")` or by position in the file. Empty if no policy applies,
+    /// which is a denial.
     pub by: Vec<String>,
-    /// Policies that failed, each with its reason. Cedar ignores failed policies. A failed `forbid` would thus permit,
-    /// so the caller must treat any failure as a denial.
+    /// Policies whose evaluation failed, each with its reason. Cedar ignores such policies, so a failed `forbid` would
+    /// let the request through. The caller must therefore treat any failure as a denial.
     pub failures: Vec<String>,
 }
 
@@ -98,10 +100,11 @@ impl Policies {
         debug_assert_eq!(warnings.count(), 0);
         let found = Validator::new(schema.clone()).validate(&policies, ValidationMode::Strict);
         let errors = found.validation_errors().map(ToString::to_string);
-        // A warning can mean that a policy never applies: a `forbid` that forbids nothing.
+        // Treat warnings as errors. A warning can mean that a policy never applies, such as a `forbid` that forbids
+        // nothing.
         let warnings = found.validation_warnings().map(ToString::to_string);
-        let first = errors.min().or_else(|| warnings.min());
-        if let Some(fault) = first {
+        let first_fault = errors.min().or_else(|| warnings.min());
+        if let Some(fault) = first_fault {
             return Err(BadPolicies::Invalid(fault));
         }
         let mut policies = Policies { policies, schema, remarks: Vec::new() };
@@ -113,11 +116,11 @@ impl Policies {
     fn check_literals(&mut self) -> Result<(), BadPolicies> {
         let mut impossible_literals = Vec::new();
         for policy in self.policies.policies() {
-            let of_policy = literals::impossible_literals(policy).map_err(BadPolicies::Invalid)?;
+            let in_policy = literals::impossible_literals(policy).map_err(BadPolicies::Invalid)?;
             let name = self.name(policy.id());
-            impossible_literals.extend(of_policy.into_iter().map(|it| (name.clone(), it)));
+            impossible_literals.extend(in_policy.into_iter().map(|it| (name.clone(), it)));
         }
-        // The library returns policies in no fixed order.
+        // Sort, because the library returns policies in no fixed order.
         impossible_literals.sort();
         if let Some((policy, fault)) = impossible_literals.iter().find(|(_, it)| it.is_never) {
             return Err(BadPolicies::Never { policy: policy.clone(), fault: fault.text.clone() });
@@ -127,7 +130,7 @@ impl Policies {
         Ok(())
     }
 
-    /// Literals that never occur, in comparisons that work without them.
+    /// Returns a warning for each literal that never occurs, but whose comparison still works.
     pub fn remarks(&self) -> &[String] {
         &self.remarks
     }
@@ -140,7 +143,7 @@ impl Policies {
         let (request, entities) = question.request(&self.schema)?;
         let response = Authorizer::new().is_authorized(&request, &self.policies, &entities);
         let found = response.diagnostics();
-        // The library returns reasons and errors in no fixed order.
+        // Collect into sorted sets, because the library returns reasons and errors in no fixed order.
         let by: BTreeSet<String> = found.reason().map(|id| self.name(id)).collect();
         let failures: BTreeSet<String> = found.errors().map(ToString::to_string).collect();
         Ok(Answer {

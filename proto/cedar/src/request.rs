@@ -1,4 +1,5 @@
-//! Converts a question into a Cedar request. Defines what each name in the schemas means.
+//! Converts a question about an intent into a Cedar request. The proposer becomes Cedar's principal, and the other
+//! facts of the intent become its context. So this file defines what each name in the callers' schemas means.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,7 +16,7 @@ pub struct Question<'a> {
     pub digest: IntentDigest,
     /// The frozen intent.
     pub intent: &'a SovereignActionIntentV1,
-    /// State time of the freeze, in milliseconds.
+    /// The state time at which the journal stored (froze) the intent, in milliseconds.
     pub frozen_at: u64,
     /// Facts that only this caller knows, by their names in its schema.
     pub known: Vec<(&'static str, Value)>,
@@ -28,8 +29,8 @@ impl Question<'_> {
     /// A message if a number is too large for Cedar, or if the question does not fit the schema.
     pub(crate) fn request(self, schema: &Schema) -> Result<(Request, Entities), String> {
         let intent = self.intent;
-        let changed = intent.payload.resource();
-        let name = format!("{}:{}", changed.realm(), changed.path());
+        let changed_resource = intent.payload.resource();
+        let name = format!("{}:{}", changed_resource.realm(), changed_resource.path());
         let resource = entity("Resource", &name)?;
         let entities = entities(intent, resource.clone(), schema)?;
         let request = Request::new(
@@ -79,7 +80,7 @@ impl Question<'_> {
     }
 }
 
-/// Names of the two entities of the type `Values`.
+/// Names of the two entities of the type `Values`. They hold the arguments and the inputs of a guarded call, as tags.
 const ARGUMENTS: &str = "arguments";
 const INPUTS: &str = "inputs";
 
@@ -96,10 +97,12 @@ fn values(id: &str, tags: impl Iterator<Item = (String, Value)>) -> Result<Entit
     Entity::new_with_tags(entity("Values", id)?, [], [], tags).map_err(to_message)
 }
 
+/// Returns the entities that policies can inspect: the resource `id`, as a member of its realm, and for a guarded call
+/// also its arguments and inputs.
 fn entities(intent: &SovereignActionIntentV1, id: EntityUid, schema: &Schema) -> Result<Entities, String> {
-    let changed = intent.payload.resource();
-    let attributes = HashMap::from([("path".to_owned(), text(changed.path()))]);
-    let realm = entity("Realm", changed.realm())?;
+    let changed_resource = intent.payload.resource();
+    let attributes = HashMap::from([("path".to_owned(), text(changed_resource.path()))]);
+    let realm = entity("Realm", changed_resource.realm())?;
     let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
     if let Some(CallV1 { arguments, inputs, .. }) = intent.payload.call().map(|it| it.call.without_marks()) {
         let arguments = arguments.iter().map(|it| (it.name.to_string(), text(it.value.as_str())));

@@ -1,6 +1,7 @@
-//! Reports two histories to the sentinel: two signed heads that cannot belong to one journal.
+//! Reports a fork to the sentinel. The *accusation* holds two signed heads (length and hash) that cannot belong to the
+//! same journal.
 //!
-//! A node or a witness that sees such heads calls [`accuse`]. The sentinel then stops everything. It answers once its
+//! A node or a witness that sees such heads calls [`accuse`]. The sentinel then stops everything, and answers once its
 //! RED is durable. Until then the report is repeated, and all repeats lead to one RED.
 
 use std::time::Duration;

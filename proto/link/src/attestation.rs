@@ -5,9 +5,12 @@
 //!   file ─▶ Envelope ─▶ whose signatures count? ─▶ Statement ─▶ about this commit?
 //! ```
 //!
-//! Agents check a file with this module before they submit it. Verifiers check it before they count it. Each verifier
-//! configures the keys and predicate types that it accepts. The digest in the subject binds an attestation to a commit.
-//! Names and paths in the subject are ignored.
+//! In in-toto's terms, a *subject* is the artifact that a statement is about, and the *predicate* is the claim about
+//! it.
+//! The digest in a subject binds an attestation to a commit. Names and paths in a subject are ignored.
+//!
+//! Agents check a file with this module before they submit it as evidence. Verifiers check the file before they accept
+//! it. Each verifier configures the keys and predicate types that it accepts.
 
 mod dsse;
 
@@ -24,7 +27,8 @@ pub const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
 /// The `_type` of a statement.
 pub const STATEMENT: &str = "https://in-toto.io/Statement/v1";
 
-/// Whether a file is an attestation. Otherwise it is a record of redlatch, whose first byte opens a CBOR map.
+/// Whether an evidence file is JSON, and so an attestation. Otherwise it is a record of redlatch, whose first byte
+/// opens a CBOR map.
 pub fn is_json(bytes: &[u8]) -> bool {
     bytes.trim_ascii_start().starts_with(b"{")
 }
@@ -87,11 +91,11 @@ impl Statement {
     /// # Errors
     /// If one digest of a subject is this commit and another digest is not.
     pub fn is_about(&self, commit: &str) -> Result<bool, String> {
-        // The id of a commit is its hash, so a digest under the plain algorithm name is the commit id too.
-        let plain = if commit.len() == 64 { "sha256" } else { "sha1" };
+        // The id of a commit is its hash. So a subject may also give the id under the name of the hash algorithm.
+        let algorithm = if commit.len() == 64 { "sha256" } else { "sha1" };
         let mut found = false;
         for subject in &self.subject {
-            let digests = ["gitCommit", plain].map(|it| subject.digest.get(it));
+            let digests = ["gitCommit", algorithm].map(|it| subject.digest.get(it));
             let (same, other): (Vec<&String>, Vec<&String>) =
                 digests.into_iter().flatten().partition(|it| *it == commit);
             if !same.is_empty() && !other.is_empty() {

@@ -1,11 +1,13 @@
-//! A git gate's signed statement about a pack, with which verifiers need not fetch a landing. Pure.
+//! Checks the *pack* that a git gate sends for a landing, so that verifiers need not fetch from the repository. A pack
+//! holds the git objects of the candidate, the evidence files, and the gate's signed *statement* about both. The leader
+//! forwards it to the verifiers in a *hint*, a message that lets them prepare. This module does no I/O.
 //!
 //! ```text
 //!   git gate ─ pack, evidence files, statement ─▶ leader ─ hint ─▶ each verifier
 //! ```
 //!
-//! A fetch shows that the repository has a candidate and its evidence. With a pack, the gate's signature shows that. So
-//! a node cannot put anything into a verifier's clone.
+//! A fetch proves that the repository has the candidate and its evidence. For a pack, the gate's signature proves the
+//! same. So the node that forwards a pack cannot put anything of its own into a verifier's clone.
 
 use minicbor::{Decode, Encode};
 use redlatch_proto::v1;
@@ -23,11 +25,13 @@ pub const FILE_BYTES_MAX: usize = 64 << 10;
 const CANDIDATES_MAX: usize = 2;
 /// Largest signed statement, in bytes.
 const STATEMENT_BYTES_MAX: usize = 4 << 10;
-/// How long a statement counts. A gate keeps the refs of a landing much longer, but not for ever.
+/// How long a statement stays valid. It must expire, because a gate deletes the refs of a landing in the end, although
+/// much later than this.
 const STATEMENT_AGE_MAX_MS: u64 = 10 * MINUTE_MS;
 
-/// A git gate states that its repository has these evidence files under their refs. If the git pack is not empty, it
-/// states the same for the candidates. It does not depend on the rules of the organism, so its scope has epoch 0.
+/// A git gate states that its repository has these evidence files under their refs. If the git pack is not empty, the
+/// gate states the same for the candidates. The statement does not depend on the organism's rules, so it is signed for
+/// organism epoch 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PackStatementV1 {
@@ -61,7 +65,7 @@ pub struct SignedPack {
 }
 
 impl SignedPack {
-    /// Checks the limits, the signature and the digests. `None` if one check fails.
+    /// Checks the limits, the signature and the digests. Returns `None` if any check fails.
     pub fn open(pack: v1::CandidatePack) -> Option<SignedPack> {
         let v1::CandidatePack { statement, objects, evidence } = pack;
         let is_within_limits = statement.len() <= STATEMENT_BYTES_MAX
@@ -89,7 +93,8 @@ impl SignedPack {
             && subject.scopes.contains(&self.statement().repository)
     }
 
-    /// Whether the gate has made the pack lately. A node could otherwise repeat a pack whose refs the gate has deleted.
+    /// Whether the gate made the pack recently. Without this check, a node could replay an old pack whose refs the gate
+    /// has deleted.
     pub fn is_fresh(&self, now_ms: u64) -> bool {
         self.statement().made_at.abs_diff(now_ms) <= STATEMENT_AGE_MAX_MS
     }

@@ -1,6 +1,10 @@
 //! Lists the lines that differ between two commits. Proposers, gates and verifiers all use this code, and must agree.
 //!
-//! It counts the lines of both versions of each file, and runs no diff. So no version or setting of git changes the result.
+//! The journal compares these lists to notice when a landing brings back work that persons have refused. Each line and
+//! path is stored as a *fingerprint*, the first 32 bits of its hash.
+//!
+//! Git only lists the changed files. This code then counts how often each line occurs in both versions of a file, and
+//! runs no diff algorithm. So the result does not depend on the version or the settings of git.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +14,23 @@ use redlatch_types::{Bytes, Digest};
 
 use crate::rebuild::Objects;
 
-/// A larger file counts as one line, like a binary file.
+/// Largest file that is split into lines. A larger file counts as one line, like a binary file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Most bytes that are read for one landing.
 const READ_BYTES_MAX: u64 = 64 << 20;
 /// The mode of a submodule's entry. Its commit is in another repository.
 const SUBMODULE: &str = "160000";
-/// The mode of a path that a version lacks.
+/// The mode that git prints if the path does not exist in that version.
 const NO_FILE: &str = "000000";
 
 /// One changed path, as `git diff-tree --raw` prints it.
 struct Change<'a> {
     path: &'a [u8],
     new_mode: &'a str,
-    /// The blobs. `None` if that version has no file at the path.
+    /// The ids of the old and the new blob. `None` if that version has no file at the path.
     old: Option<&'a str>,
     new: Option<&'a str>,
-    /// The new object of any kind, or zeros.
+    /// The id of the new object, even if it is a submodule's commit. All zeros if the path was deleted.
     new_id: &'a str,
 }
 
@@ -65,7 +69,8 @@ pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<
     Ok(Some(lines).filter(ChangedLinesV1::is_within_limits))
 }
 
-/// A file that has only moved changes no line.
+/// Takes the blob out of the changes of each file that has only moved, so that its lines count neither as removed nor
+/// as added.
 fn skip_moved_blobs(changes: &mut [Change<'_>]) {
     let deleted = BTreeSet::from_iter(changes.iter().filter(|it| it.new.is_none()).filter_map(|it| it.old));
     let created = BTreeSet::from_iter(changes.iter().filter(|it| it.old.is_none()).filter_map(|it| it.new));
@@ -78,8 +83,8 @@ fn skip_moved_blobs(changes: &mut [Change<'_>]) {
     }
 }
 
-/// The content of each blob that is a text of a usual size. `None` if a blob is missing, or if these texts together
-/// are too large.
+/// Returns the content of each blob, by id, but leaves out binary blobs and those above `FILE_BYTES_MAX`. Returns
+/// `None` if a blob is missing, or if more than `READ_BYTES_MAX` would have to be read.
 async fn read_texts<'a>(
     objects: &dyn Objects,
     blobs: &BTreeSet<&'a str>,
@@ -87,8 +92,8 @@ async fn read_texts<'a>(
     if blobs.is_empty() {
         return Ok(Some(BTreeMap::new()));
     }
-    let input = |ids: &mut dyn Iterator<Item = &'a str>| String::from_iter(ids.flat_map(|it| [it, "\n"]));
-    let listed = input(&mut blobs.iter().copied());
+    let one_per_line = |ids: &mut dyn Iterator<Item = &'a str>| String::from_iter(ids.flat_map(|it| [it, "\n"]));
+    let listed = one_per_line(&mut blobs.iter().copied());
     let sizes = run(objects, &["cat-file", "--batch-check=%(objectsize)"], listed.as_bytes()).await?;
     let sizes: Option<Vec<u64>> = String::from_utf8_lossy(&sizes).lines().map(|it| it.parse().ok()).collect();
     let Some(sizes) = sizes.filter(|it| it.len() == blobs.len()) else {
@@ -98,7 +103,7 @@ async fn read_texts<'a>(
     if small.iter().map(|(_, size)| size).sum::<u64>() > READ_BYTES_MAX {
         return Ok(None);
     }
-    let listed = input(&mut small.iter().map(|(id, _)| *id));
+    let listed = one_per_line(&mut small.iter().map(|(id, _)| *id));
     // With this format, git prints a line feed before and after each content.
     let output = run(objects, &["cat-file", "--batch="], listed.as_bytes()).await?;
     let mut rest = &output[..];
@@ -108,14 +113,16 @@ async fn read_texts<'a>(
         let [b'\n', content @ .., b'\n'] = framed.unwrap_or_default() else {
             return Err("cannot parse the output of git cat-file".to_owned());
         };
-        if !content.contains(&0) {
+        let is_binary = content.contains(&0);
+        if !is_binary {
             texts.insert(id, content.to_vec());
         }
     }
     Ok(Some(texts))
 }
 
-/// The changed lines of one path. Blanks around a line do not count, and neither do lines of punctuation, such as `}`.
+/// Returns the fingerprints of the added and the removed lines of one path. Whitespace around a line is ignored, and so
+/// are lines that have only punctuation, such as `}`.
 fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 {
     // For each line, how much more often the new version has it than the old one.
     let mut surplus: BTreeMap<&[u8], i64> = BTreeMap::new();
@@ -133,7 +140,8 @@ fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 
         Vec::from_iter(BTreeSet::from_iter(lines.map(|(line, _)| fingerprint(&[line]))))
     };
     let mut file = FileLinesV1 { path: fingerprint(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
-    // A move, a new mode or another order of lines is recognised by its exact result.
+    // No line differs, so the change is a move, a new mode or a reordering, for example. Identify such a change by one
+    // fingerprint of its exact result.
     if file.added.is_empty() && file.removed.is_empty() {
         file.added.push(fingerprint(&[change.path, change.new_mode.as_bytes(), change.new_id.as_bytes()]));
     }

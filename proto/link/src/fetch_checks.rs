@@ -1,8 +1,9 @@
 //! The checks that git applies to the objects of a fetch, for every process that fetches a candidate.
 //!
-//! A first fetch brings the whole history, and old histories have flaws that git no longer writes. Those that are
-//! ignored here hide no content: they are in the author or committer line, or they are a zero before a file mode.
-//! Git and the verifiers read a mode as a number. A gate with hooks still refuses these flaws in what is pushed to it.
+//! A first fetch brings the whole history, and old histories have flaws that current versions of git do not write. So
+//! the settings here ignore some flaws that cannot hide content: a malformed author or committer line, and a leading
+//! zero in a file mode. The zero is harmless, because git and the verifiers read a mode as a number. A git gate with
+//! hooks still refuses these flaws in objects that are pushed to it.
 
 const SETTINGS: [&str; 9] = [
     "fetch.fsckObjects=true",

@@ -1,35 +1,39 @@
-//! Follows the journal from outside the cluster. Reads leaves in order, and proves those that the caller needs.
+//! Follows the journal from outside the cluster, for the verifiers, the sentinel and the actuator. The *reader*
+//! (`Follower`) reads leaves in order, and proves those that the caller needs.
 //!
 //! A *leaf* is one committed event. A *receipt* proves with signatures of the nodes that a leaf is in the journal. A
-//! *latch* is the leaf that records a stop.
+//! *latch* is the leaf that records a stop. The *governance* is the rules and members in force, such as the roster and
+//! the constitution. The *trust* is the governance that the reader knows, with the policy that receipts must meet. A
+//! *change* is a leaf that changes the governance.
 //!
 //! ```text
-//!   any node ── leaves, unproven ─▶ wanted? ── receipt, node group ─▶ ProvenEvent ─▶ the caller's core
+//!   any node ── leaves, unproven ─▶ wanted? ── receipt of the nodes ─▶ ProvenEvent ─▶ the caller's core
 //!   a majority ── signed, fresh statuses ─▶ ReadPoint: how far to read, and which latches must be known
 //! ```
 //!
 //! The reader trusts no single node. A node can show leaves late or not at all, but it cannot forge a proven one.
-//! Latches are numbered without gaps. So a reader that has proven every latch up to that of a [`ReadPoint`] has missed
-//! none. If a receipt of a node is invalid, the reader continues with the next node.
+//! Latches are numbered without gaps. So if a reader has proven every latch up to the number in a [`ReadPoint`], it has
+//! missed no latch. If a node sends an invalid receipt, the reader continues with the next node.
 //!
 //! The reader always applies leaves that change the [`Trust`]. After a proven change of the roster it continues with
-//! the nodes of the new roster, under their policy. It does not call a node without a configured or admitted
-//! address, but the cosignatures of that node count.
+//! the nodes of the new roster, under their policy. If a node has no configured or admitted address, the reader cannot
+//! call it, but still accepts its cosignatures.
 //!
-//! The proof of some leaves (a reset, a roster) may have to wait for witnesses. The stop path does not wait for it: the
-//! reader *defers* such a leaf and reads on. Only a change of the governance in force waits, and only for earlier
-//! deferred changes.
+//! The proof of some leaves (a reset, a roster) may have to wait for witnesses. A later stop must not wait for that, so
+//! the reader *defers* such a leaf and reads on. A deferred leaf holds up no other leaf, with one exception: a change
+//! of the governance waits until the earlier deferred changes are applied.
 //!
 //! No leaf blocks the reader for ever:
 //!
 //! - A change that does not follow from the known governance means that an earlier change was left out. The reader
 //!   reads again from another node. Once it has asked all nodes, it skips the change.
-//! - A leaf that no node can prove may rest on a roster that was left out. The reader then reads again from the last
-//!   known change.
-//! - A node may send invented leaves without end, or send slowly. So each node has a limited *turn* to reach the end.
+//! - If no node can prove a leaf, its receipt may be signed by a roster whose change was left out. The reader then
+//!   reads again from the last known change.
+//! - A node may send invented leaves without end, or send slowly. So each node gets a limited time, its *turn*, to send
+//!   all its leaves. After that, the reader asks the next node.
 //!
-//! After the loss of the journal the root begins a new history of it. The reader notices heads of a later history, and
-//! looks for the act that has begun it.
+//! If the journal is lost, the root recovers it with an act that begins a new *history*. When the reader sees a head of
+//! a later history, it searches for the act that began that history.
 
 mod catch_up;
 mod compare;
@@ -65,14 +69,14 @@ use crate::nodes::{CallError, EndWatch, Nodes};
 
 /// Timeout for the first leaf of an answer, and for each further leaf.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
-/// Timeout for a majority to cosign a head above a leaf.
+/// Timeout for a majority to cosign a head that includes a given leaf.
 const RECEIPT_DEADLINE: Duration = Duration::from_secs(5);
 /// Most events in one batch.
 const BATCH_MAX: usize = 64;
 /// Most leaves that are read for one batch, needed or not. So no stream goes on for ever.
 const LEAVES_PER_READ_MAX: usize = 4_096;
-/// The first turn of a node. Each expired turn doubles the next one, until the reader has caught up. So one honest node
-/// finally shows the whole rest, however long the journal is.
+/// The initial length of a node's turn. Each time a turn expires, the next turn is twice as long, until the reader has
+/// caught up. So an honest node finally gets enough time to send all remaining leaves, however long the journal is.
 const TURN_MIN: Duration = Duration::from_secs(5);
 
 /// What the caller needs of a leaf.
@@ -102,15 +106,16 @@ pub struct Batch {
     pub news: Vec<(u64, FollowedEvent)>,
     /// Position of the first leaf that is unread or deferred. A restart must begin there.
     pub next: u64,
-    /// The new trust, if it has changed. If its history is later than before, the lost leaves do not count any more. The
-    /// process must then store the trust and restart.
+    /// The new trust, if it has changed. If it belongs to a later history than the previous trust, the leaves that the
+    /// recovery has lost are void. The process must then store the trust and restart.
     pub trust: Option<Box<Trust>>,
     /// Whether the node has no more leaves now.
     pub at_end: bool,
 }
 
 impl Batch {
-    /// Whether the reader has gone back before a stored position, or is at least `leaves` past it.
+    /// Whether the reader has gone back before the `stored` position, or is at least `leaves` past it. In both cases
+    /// the caller should store the new position.
     pub fn is_outside(&self, stored: u64, leaves: u64) -> bool {
         !(stored..stored.saturating_add(leaves)).contains(&self.next)
     }
@@ -121,16 +126,18 @@ pub struct Follower {
     dialer: Dialer,
     /// `host:port` by the name of the node.
     addresses: BTreeMap<String, String>,
-    /// The nodes to read from. This client has its own preferred node.
+    /// The nodes to read from. This client has its own preferred node, so switching nodes here does not affect `nodes`.
     reader: Nodes,
     /// The same nodes, for callers.
     nodes: Nodes,
     /// Looks for a later history of the journal.
     search: HistorySearch,
+    /// Looks for a way to apply an act of the root that replaces parties, if earlier changes cannot be proven.
     replacement: ReplacementSearch,
     trust: Trust,
     /// Whether the trust has changed since the last batch.
     trust_changed: bool,
+    /// Position of the first unread leaf.
     next: u64,
     /// Leaves before `next` that are not proven yet.
     deferred: Deferred,
@@ -140,10 +147,11 @@ pub struct Follower {
     unprovable_leaf: FailureCount,
     /// The read point that this reader has not reached yet, and when it was requested.
     pending_point: Option<(ReadPoint, Monotonic)>,
-    /// Since which time and position the present node has sent leaves without reaching the end.
+    /// The time and the position at which the current node's turn began. `None` between turns.
     turn_began: Option<(Monotonic, u64)>,
     turn_limit: Duration,
-    /// The position at which the first expired turn began, since the reader has last caught up.
+    /// The leaves from this position on may be invented, because their node used up its turn. It is the start of the
+    /// first turn that has expired since the reader last caught up.
     doubted_from: Option<u64>,
     /// Tells [`Follower::read_on_change`] that no node has a new leaf.
     end_watch: Option<EndWatch>,
@@ -215,9 +223,9 @@ impl Follower {
         self.next
     }
 
-    /// Whether a change of the governance is deferred until its proof is there.
+    /// Whether a change of the governance is deferred because its proof is still missing.
     fn awaits_change(&self) -> bool {
-        // A rejected change is deferred too, but it has its proof. `u64::MAX` asks for a change at any position.
+        // Exclude a rejected change: it is deferred too, but not for lack of a proof. `u64::MAX` means any position.
         self.rejected_change.count == 0 && self.deferred.blocks(u64::MAX)
     }
 
@@ -244,7 +252,7 @@ impl Follower {
     /// Reads leaves until a batch is full or the node has no more.
     ///
     /// # Errors
-    /// [`CallError`] if there is nothing to return. The next call asks another node.
+    /// [`CallError`] if reading failed before there was anything to return. The next call asks another node.
     pub async fn read_on(&mut self, wanted: impl Fn(&Event) -> Wanted) -> Result<Batch, CallError> {
         if let Some(act) = self.find_later_history().await {
             let position = act.index();
@@ -267,18 +275,20 @@ impl Follower {
         }
     }
 
-    /// Like [`Follower::read_on`], but calls no node while all nodes wait with this reader for the next leaf. The caller
-    /// must still compare with a majority.
+    /// Like [`Follower::read_on`], but avoids polling at the end of the journal. There the reader keeps a stream to
+    /// every node open. While none of the streams delivers a leaf, this returns an empty batch without calling a node.
+    /// The caller must still compare the reader's position with a majority.
     ///
     /// # Errors
-    /// [`CallError`] if there is nothing to return. The next call asks another node.
+    /// [`CallError`] if reading failed before there was anything to return. The next call asks another node.
     pub async fn read_on_change(&mut self, wanted: impl Fn(&Event) -> Wanted) -> Result<Batch, CallError> {
         let from = self.next;
         if self.is_idle() && self.end_watch.as_ref().is_some_and(|it| it.is_quiet_at(from)) {
             return Ok(self.batch(Vec::new(), true));
         }
         let batch = self.read_on(wanted).await?;
-        if batch.at_end && self.next == from && self.end_watch.as_ref().is_none_or(|it| it.needs_restart(from)) {
+        let found_no_new_leaf = batch.at_end && self.next == from;
+        if found_no_new_leaf && self.end_watch.as_ref().is_none_or(|it| it.needs_restart(from)) {
             self.end_watch = Some(EndWatch::start(&self.reader, from));
         }
         Ok(batch)
@@ -300,7 +310,7 @@ impl Follower {
         }
     }
 
-    /// Switches to another node.
+    /// Handles a failed read by switching to another node.
     ///
     /// If no node could prove a leaf, an earlier change of the trust may be missing. Then reading begins again at the
     /// last known change. This happens after 1, 2, 4, 8 … rounds over all nodes.
@@ -317,7 +327,7 @@ impl Follower {
     }
 
     /// Tries to prove the deferred leaves. Stops at the first failure, because reading must go on. The next attempt
-    /// begins behind the leaf that failed.
+    /// begins after the leaf that failed.
     async fn prove_deferred(&mut self, wanted: &impl Fn(&Event) -> Wanted, news: &mut Vec<(u64, FollowedEvent)>) {
         if let Some(from) = self.deferred.refill_from() {
             self.rewind(from);
@@ -343,13 +353,16 @@ impl Follower {
         }
     }
 
-    /// Reads new leaves. Returns whether the node has no more, or the comparison with a read point is due.
+    /// Reads new leaves from one node, and adds the wanted events to `news`. Returns `true` if the node has no more
+    /// leaves, or if the reader has reached a pending read point and must be compared with it. Returns `false` if the
+    /// caller should read on.
     async fn read(
         &mut self,
         wanted: &impl Fn(&Event) -> Wanted,
         news: &mut Vec<(u64, FollowedEvent)>,
     ) -> Result<bool, CallError> {
         let nodes = self.reader.clone();
+        // With `false`, the stream ends at the node's last leaf instead of waiting for more.
         let mut leaves = nodes.journal(self.next, false, CALL_DEADLINE).await?;
         let batch_end = news.len() + BATCH_MAX;
         let pause_at = self.pause_position();
@@ -373,7 +386,8 @@ impl Follower {
             let Some(leaf) = leaf.map_err(|status| unavailable(status.message().to_owned()))? else {
                 self.turn_began = None;
                 if pause_at.is_some() {
-                    // A majority has more leaves. This node may be cut off from its leader, and never get them.
+                    // The stream has ended before the pending read point. This node may be cut off from its leader and
+                    // never get the missing leaves, so ask another node.
                     self.prefer_next_node();
                 }
                 return Ok(true);
@@ -397,7 +411,8 @@ impl Follower {
         Ok(false)
     }
 
-    /// Processes one leaf. Does not wait for a proof that may need witnesses.
+    /// Processes one leaf. Proves it if the caller wants a proof or if it is a new change of the governance, and then
+    /// applies it to the trust. Does not wait for a proof that may need witnesses.
     async fn process_leaf(
         &mut self,
         nodes: &Nodes,
@@ -406,7 +421,7 @@ impl Follower {
         receipt_wait: Duration,
     ) -> Result<LeafResult, CallError> {
         let Ok(event) = Event::from_canonical(&leaf.leaf) else {
-            // A later build wrote this event. The nodes enforce what it fences. Here it changes nothing.
+            // A later build wrote this event. Skip it: if the event forbids anything, the nodes enforce that.
             tracing::warn!(position = leaf.position, "skipping an event of a later build");
             return Ok(LeafResult::Done(None));
         };
@@ -416,6 +431,7 @@ impl Follower {
             Wanted::Unproven if !changes_governance => {
                 return Ok(LeafResult::Done(Some(FollowedEvent::Unproven(Box::new(event)))));
             }
+            // A change of the governance needs a proof even if the caller wants none.
             Wanted::No | Wanted::Unproven | Wanted::Proof => {}
         }
         let is_applied = self.trust.in_force().has_applied(&event, leaf.position);
@@ -426,9 +442,10 @@ impl Follower {
             self.seek_later_history();
             return Err(misbehaved("the leaf begins another history of the journal".to_owned()));
         }
-        // A change may rest on an earlier deferred one.
+        // Most changes must be applied in order, so they wait while an earlier change is deferred.
         let needs_order = InForceV1::needs_order(&event) && !is_applied;
         if needs_order && self.deferred.blocks(leaf.position) {
+            // If the blocked leaf is an act that replaces parties, `replacement.rs` tries to unblock it.
             self.replacement.is_act_blocked |=
                 matches!(&event, Event::RootActed(act, ..) if act.replacement().is_some());
             return Ok(LeafResult::Blocked);
@@ -463,8 +480,8 @@ impl Follower {
         };
         let proven = self.prove(nodes, leaf, required_signers, receipt_wait).await;
         if let (Err(CallError::NotYet(_)), Some(roster)) = (&proven, event.roster()) {
-            // The present heads may be signed by other nodes than those of the previous roster. The nodes keep a
-            // receipt under that roster.
+            // This leaf changes the roster, so the present heads may be signed by nodes that the reader does not trust
+            // yet. Fetch the *link* instead: the stored receipt of this change, which the previous roster has signed.
             let link = nodes.roster_link(roster.roster_epoch, CALL_DEADLINE).await;
             if let Ok(link) = link {
                 return self.check(leaf, &link);
@@ -473,9 +490,11 @@ impl Follower {
         proven
     }
 
-    /// Applies an event that may change the trust. If it does not follow from the present trust, an earlier change is
-    /// missing: this fails, and reading begins again, from each node in turn. Returns false if it still does not follow
-    /// once all nodes were asked.
+    /// Applies an event that may change the trust. Returns `true` if the event was applied or changes nothing.
+    ///
+    /// If the event does not follow from the present trust, an earlier change is missing. The function then rewinds the
+    /// reader and returns an error, so that another node is asked. Once all nodes were asked in vain, it returns
+    /// `false`.
     fn apply_to_trust(&mut self, proven: &ProvenEvent) -> Result<bool, CallError> {
         match self.trust.take(proven) {
             Ok(Applied::Nothing) => Ok(true),
@@ -511,6 +530,8 @@ impl Follower {
         self.search.follow(&self.dialer, &self.addresses);
     }
 
+    /// Fetches the receipt of a leaf, and returns the proven event. If the receipt does not meet the reader's policy,
+    /// it may still count as the receipt of a later roster.
     async fn prove(
         &mut self,
         nodes: &Nodes,
@@ -570,9 +591,10 @@ impl Follower {
 
 /// The result of processing one leaf.
 enum LeafResult {
-    /// Nothing is left to do, with the event if the caller needs it.
+    /// The leaf is fully processed. Holds its event if the caller needs it.
     Done(Option<FollowedEvent>),
-    /// The leaf needs a proof that is not there yet, or does not follow on any node.
+    /// The leaf's proof is not available yet. Or the leaf is a change that does not follow from the known governance,
+    /// although all nodes were asked.
     Deferred(DeferredKind),
     /// The leaf changes the governance in force, and an earlier change is deferred.
     Blocked,
@@ -582,7 +604,8 @@ fn misbehaved(what: String) -> CallError {
     CallError::Misbehaved { node: "a node".to_owned(), what }
 }
 
-/// Lets the admitted subjects connect to this process. A revoked gate still needs the actuator for its rollbacks.
+/// Lets the admitted subjects connect to this process, except revoked ones. A revoked gate may still connect, because
+/// it needs the actuator for its rollbacks.
 fn learn_subjects(dialer: &Dialer, trust: &Trust) {
     let admitted = trust.in_force().admitted.iter();
     let current = admitted.filter(|(_, it)| !it.is_revoked || it.kind == ActorKind::Gate);

@@ -8,8 +8,8 @@
 //! similar valid key. `T` is any serde type whose structs have `#[serde(default)]`. Configuration types must not use
 //! `#[serde(flatten)]`, because it hides key names from this check.
 //!
-//! A relative path in a file counts from the folder of the file. A relative path in a variable or flag counts from the
-//! working directory.
+//! A relative path in a file is resolved against the folder of the file. A relative path in a variable or flag is
+//! resolved against the working directory.
 //!
 //! Each process checks by itself whether its values fit together.
 
@@ -146,7 +146,7 @@ pub struct Sources {
     file: Option<PathBuf>,
     env: Vec<(String, String)>,
     flags: Vec<(String, String)>,
-    /// Whether a relative path in the file may also count from the working directory, as in release 0.1.0.
+    /// Whether a relative path in the file may also be resolved against the working directory, as in release 0.1.0.
     try_working_directory: bool,
 }
 
@@ -233,7 +233,8 @@ pub fn print<T: Serialize>(config: &T) -> Result<String, ConfigError> {
     Ok(toml::to_string_pretty(config)?)
 }
 
-/// The settings of a section that differ from its defaults. So the value stays the same if a later build adds keys.
+/// The settings of a section that differ from its defaults. Because defaults are left out, this value stays the same if
+/// a later build adds keys to the section.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ExplicitSettings(toml::Table);
 

@@ -2,7 +2,8 @@
 
 use strsim::osa_distance;
 
-/// Returns the candidate most similar to `word`. At most a third of the longer word may differ, or two letters.
+/// Returns the candidate most similar to `word`. Returns `None` if no candidate is close enough: the edit distance may
+/// be a third of the longer word's length, and two edits are always allowed.
 pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     candidates
         .iter()

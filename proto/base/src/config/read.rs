@@ -1,4 +1,5 @@
-//! Deserializes merged configuration nodes into a configuration type, through serde.
+//! Deserializes the merged configuration into a configuration type, through serde. This is the last step of
+//! `config::load`. A *node* here is one value in the tree of merged settings, together with where it was set.
 //!
 //! serde passes the field names of each struct to the deserializer. Unknown keys are checked against these names, so a
 //! configuration needs no second description.
@@ -11,8 +12,8 @@ use super::nearest::nearest;
 use super::value::{Body, Node};
 use super::{ConfigError, Origin, relative_path};
 
-/// Deserializes `T` from a merged document. With `try_working_directory`, relative paths may also count from the
-/// working directory.
+/// Deserializes `T` from a merged document. With `try_working_directory`, relative paths may also be resolved against
+/// the working directory.
 pub(super) fn read<T: DeserializeOwned>(root: Node, try_working_directory: bool) -> Result<T, ConfigError> {
     T::deserialize(Cursor { node: root, key: String::new(), try_working_directory }).map_err(Fault::into_error)
 }
@@ -27,7 +28,7 @@ enum Fault {
 }
 
 impl Fault {
-    /// Adds the location, unless the error has one.
+    /// Adds the key and its origin to the error, unless the error already has a location.
     fn located_at(self, key: &str, origin: &Option<Origin>) -> Fault {
         match self {
             Fault::Unlocated(message) => {
@@ -91,7 +92,7 @@ impl Cursor {
         })))
     }
 
-    /// Runs a step and adds this key to any error.
+    /// Runs `step`, and adds this cursor's key and origin to an error. The root has no key, so it adds nothing.
     fn locate_errors<R>(self, step: impl FnOnce(Cursor) -> Result<R, Fault>) -> Result<R, Fault> {
         let key = self.key.clone();
         let origin = self.node.origin.clone();
@@ -110,7 +111,7 @@ impl Cursor {
         Ok(self)
     }
 
-    /// Returns the items of an array. Text is split at commas.
+    /// Returns the items of an array. Text from a variable or flag is split at commas.
     fn into_items(self) -> Result<Items, Fault> {
         let key = self.key;
         let origin = self.node.origin;
@@ -141,6 +142,7 @@ impl Cursor {
     }
 }
 
+// Defines the methods that deserialize integers. They parse the text of a variable or flag as a whole number.
 macro_rules! numbers {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
@@ -196,7 +198,8 @@ impl<'de> de::Deserializer<'de> for Cursor {
         }
     }
 
-    /// serde marks a `PathBuf` only by the text that it expects.
+    /// Makes a relative path absolute if the target is a `PathBuf`. serde has no method for paths, so the only way to
+    /// recognise a `PathBuf` is the text with which its visitor describes the expected value.
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
         let expected: &dyn Expected = &visitor;
         if expected.to_string() == relative_path::SERDE_PATH {
@@ -282,6 +285,7 @@ impl<'de> de::SeqAccess<'de> for Items {
 struct Entries {
     key: String,
     entries: std::collections::btree_map::IntoIter<String, Node>,
+    /// The value of the key that `next_key_seed` returned last.
     next: Option<Cursor>,
     try_working_directory: bool,
 }

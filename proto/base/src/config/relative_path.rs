@@ -1,9 +1,9 @@
-//! Resolves relative paths in a configuration file. They count from the folder of the file, not from the working
-//! directory.
+//! Resolves the relative paths in a configuration file against the folder of that file.
 //!
-//! Release 0.1.0 counted them from the working directory. A file or store that exists only there is still used. If both
-//! places have one, a plain name is rejected as ambiguous. A path that begins with `./` or `../` then counts from the
-//! file, because `redlatch init` writes such paths.
+//! Release 0.1.0 resolved them against the working directory. To stay compatible, a file or store that exists only in
+//! the working directory is used there. If it exists in both places, the spelling decides. A path that begins with
+//! `./` or `../` is resolved against the file's folder, because `redlatch init` writes such paths. Any other relative
+//! path is rejected as ambiguous.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -15,8 +15,8 @@ pub(super) const PATH_OR_URL: &str = "path or URL";
 /// What serde says it expects for a `PathBuf`.
 pub(super) const SERDE_PATH: &str = "path string";
 
-/// Deserializes a text that is a path or a URL. A text that begins with `./` or `../` counts from the folder of its
-/// file.
+/// Deserializes a text that is a path or a URL. A text that begins with `./` or `../` is resolved against the folder of
+/// the configuration file.
 pub fn path_or_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     struct Text;
     impl<'de> Visitor<'de> for Text {
@@ -33,15 +33,16 @@ pub fn path_or_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String,
     deserializer.deserialize_newtype_struct(PATH_OR_URL, Text)
 }
 
-/// Whether a path explicitly counts from its file.
+/// Whether a path is explicitly relative to the folder of the configuration file.
 pub(super) fn is_file_relative(path: &str) -> bool {
     path.starts_with("./") || path.starts_with("../")
 }
 
-/// Makes a path from a file absolute. With `try_working_directory` the path may also count from the working directory.
+/// Makes `path`, a value in the configuration `file`, absolute. With `try_working_directory`, the path may also be
+/// resolved against the working directory.
 ///
 /// # Errors
-/// A message that names both places, if a plain name exists in both.
+/// A message that names both places, if the path exists in both and does not begin with `./` or `../`.
 pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> Result<PathBuf, String> {
     let named = Path::new(path);
     if path.is_empty() || named.is_absolute() {
@@ -54,10 +55,10 @@ pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> R
     let from_file = parts.fold(folder.to_owned(), |path, part| path.join(part));
     let from_working_directory = absolute(named);
     let is_same = || from_working_directory.canonicalize().ok() == from_file.canonicalize().ok();
-    if !try_working_directory || !is_used(&from_working_directory) || is_same() {
+    if !try_working_directory || !is_file_or_store(&from_working_directory) || is_same() {
         return Ok(from_file);
     }
-    match (is_used(&from_file), is_file_relative(path)) {
+    match (is_file_or_store(&from_file), is_file_relative(path)) {
         (false, _) => Ok(from_working_directory),
         (true, true) => Ok(from_file),
         (true, false) => Err(format!(
@@ -68,9 +69,9 @@ pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> R
     }
 }
 
-/// Whether the path is a file, or a folder in which a process keeps its state. Any other folder may have the same name
-/// by chance.
-fn is_used(path: &Path) -> bool {
+/// Whether the path is a file, or a folder in which a process keeps its state. Other folders are ignored, because they
+/// may have the same name by chance.
+fn is_file_or_store(path: &Path) -> bool {
     let state_files = ["LOCK", "lock", "rosters"];
     path.is_file() || state_files.iter().any(|name| path.join(name).is_file())
 }

@@ -57,7 +57,7 @@ impl Node {
         here.origin = Some(origin.clone());
     }
 
-    /// Returns this node as a table. Replaces any other value.
+    /// Returns this node's table. If the node holds another kind of value, an empty table replaces that value first.
     fn as_table(&mut self) -> &mut BTreeMap<String, Node> {
         if !matches!(self.body, Body::Table(_)) {
             self.body = Body::Table(BTreeMap::new());
@@ -89,7 +89,7 @@ pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
     Ok(Node { body: lines.table(table.into_inner())?, origin: None })
 }
 
-/// Converts byte offsets into line numbers.
+/// Converts the parsed TOML of a file into nodes, and gives each node the number of its line.
 struct Lines<'a> {
     path: &'a Path,
     /// Offset of each line end, ascending.

@@ -1,4 +1,5 @@
-//! Finds the folder in which the supervisor provides secrets to this process.
+//! Finds the folder in which the supervisor (systemd) provides secrets to this process. systemd calls them
+//! *credentials*.
 
 use std::path::PathBuf;
 

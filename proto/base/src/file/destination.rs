@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use super::{Access, FileError, create_file, find, replace_file};
 use crate::platform;
 
-/// A destination. [`Destination::of`] only inspects the path.
+/// Where to write. [`Destination::of`] only inspects the path, and does not open it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// Standard output of this process.
@@ -39,8 +39,9 @@ impl Destination {
             return Ok(Destination::StandardOutput);
         }
         let (target, found) = find(path)?;
-        let descriptors = fs::canonicalize(platform::OWN_DESCRIPTORS).ok();
-        if target.parent() == descriptors.as_deref() {
+        // A name such as `/dev/stdout` leads into the folder that lists this process's open descriptors by number.
+        let descriptor_folder = fs::canonicalize(platform::OWN_DESCRIPTORS).ok();
+        if target.parent() == descriptor_folder.as_deref() {
             return Ok(match target.file_name().and_then(|name| name.to_str()) {
                 Some("1") => Destination::StandardOutput,
                 Some("2") => Destination::StandardError,
@@ -98,8 +99,8 @@ impl Destination {
         self.open().and_then(|mut stream| stream.write_all(bytes)).map_err(FileError::io("write", name))
     }
 
-    /// Duplicates this process's own descriptors instead of opening them again. Two open files would overwrite each
-    /// other.
+    /// Opens the destination for writing. Standard output and standard error are duplicated instead of opened again. A
+    /// second open would have its own write position, so the two would overwrite each other's output.
     fn open(&self) -> io::Result<File> {
         match self {
             Destination::StandardOutput => {
@@ -109,7 +110,7 @@ impl Destination {
             }
             Destination::StandardError => Ok(io::stderr().lock().as_fd().try_clone_to_owned()?.into()),
             Destination::Stream(path) | Destination::File(path) => {
-                // An open descriptor can belong to a file that already has content.
+                // Append if the stream is the descriptor of a regular file, because that file may already have content.
                 let append = fs::metadata(path).is_ok_and(|found| found.is_file());
                 OpenOptions::new().write(true).append(append).open(path)
             }

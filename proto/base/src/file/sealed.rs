@@ -1,7 +1,8 @@
-//! Seals private files to this host's TPM and its boot measurements, with `systemd-creds`.
+//! Seals private files with `systemd-creds`. A *sealed* file is encrypted so that only this host's TPM can *open*
+//! (decrypt) it, and only while the TPM's boot measurements are unchanged.
 //!
-//! `FILE.sealed` takes the place of `FILE`. The service manager opens it for a service. [`super::read_private`] opens it
-//! for root's commands, such as `doctor` and `config check`.
+//! `FILE.sealed` takes the place of the *plain* `FILE`. For a service, the service manager opens the sealed file. For
+//! commands that the user root runs, such as `doctor` and `config check`, [`super::read_private`] opens it.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use super::FileError;
 
 /// The verb in the error about a sealed file that does not open.
 pub(super) const UNSEAL: &str = "unseal";
-/// The empty name accepts a credential of any name.
+/// The arguments with which `systemd-creds` opens a sealed file. The empty name accepts a credential of any name.
 const DECRYPT: [&str; 2] = ["decrypt", "--name="];
 
 /// The name of the sealed form of a file.
@@ -26,7 +27,8 @@ pub fn replaces(plain: &Path) -> bool {
     !plain.exists() && path_of(plain).exists()
 }
 
-/// Returns the secret in a sealed file. The error is never [`FileError::Missing`], because callers generate a missing key.
+/// Returns the secret in a sealed file. The error is never [`FileError::Missing`], because a caller would then generate
+/// a new key.
 pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let opened = std::fs::read(sealed).and_then(|it| run_systemd_creds(&DECRYPT, &it));
     opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
@@ -37,7 +39,8 @@ pub fn opens(plain: &Path) -> bool {
     open(&path_of(plain)).is_ok()
 }
 
-/// Compares the two forms of a file, if both exist. A service then gets the sealed one, and a command reads the plain one.
+/// Checks that the sealed and the plain form of a file hold the same secret, if both exist. They must agree, because a
+/// service then gets the sealed form, while a command reads the plain form.
 ///
 /// # Errors
 /// [`FileError`] if the sealed form does not open, or holds another secret.
@@ -56,7 +59,8 @@ pub fn compare(plain: &Path) -> Result<(), FileError> {
 /// have their present values.
 ///
 /// # Errors
-/// [`FileError`] also if systemd only prints a notice, as it does about registers that hold no measurement.
+/// [`FileError`] if sealing fails. A mere notice from systemd counts as a failure too. systemd prints one, for example,
+/// about registers that hold no measurement.
 pub fn seal(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileError> {
     let secret = super::read_private(plain)?;
     let registers = Vec::from_iter(registers.iter().map(u8::to_string)).join("+");
@@ -71,7 +75,8 @@ pub fn seal(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileE
     checked.map_err(FileError::io("seal", plain))
 }
 
-/// Passes bytes through `systemd-creds`, which reads all input before it writes.
+/// Passes bytes through `systemd-creds`. That program reads all input before it writes, so writing the whole input
+/// first cannot deadlock.
 fn run_systemd_creds(arguments: &[&str], input: &[u8]) -> io::Result<Output> {
     let mut command = Command::new("systemd-creds");
     command.args(arguments).args(["-", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

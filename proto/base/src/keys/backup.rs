@@ -1,4 +1,5 @@
-//! Encrypts a backup with a key that the root's key can derive again: HKDF-SHA256, and ChaCha20-Poly1305.
+//! Encrypts and decrypts backups with ChaCha20-Poly1305. The backup key is derived from the root's key with
+//! HKDF-SHA256, so the holder of the root's key can always derive it again.
 //!
 //! An encrypted file is a random nonce, the ciphertext and its tag.
 
@@ -8,10 +9,11 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundK
 use ring::hkdf::{HKDF_SHA256, Salt};
 use zeroize::Zeroizing;
 
-/// Stored backups depend on these bytes.
+/// The context string of the key derivation. If it changed, stored backups could not be decrypted.
 const PURPOSE: &[&[u8]] = &[b"redlatch server backup 1"];
 
-/// The backup key of a root whose key is in no token. It reveals nothing about the root's key.
+/// Derives the backup key from the root's key, which must not be in a PKCS #11 token. The backup key reveals nothing
+/// about the root's key.
 pub fn derive_key(root: &SigningKey) -> Zeroizing<[u8; 32]> {
     let mut key = Zeroizing::new([0; 32]);
     let secret = Salt::new(HKDF_SHA256, &[]).extract(&root.seed()[..]);
@@ -19,7 +21,7 @@ pub fn derive_key(root: &SigningKey) -> Zeroizing<[u8; 32]> {
     key
 }
 
-/// `None` if the key has the wrong length.
+/// Encrypts `plain` with a new random nonce. Returns `None` if the key has the wrong length.
 pub fn encrypt(key: &[u8], plain: &[u8], rng: &mut (impl RngCore + CryptoRng)) -> Option<Vec<u8>> {
     let mut nonce = [0; NONCE_LEN];
     rng.fill_bytes(&mut nonce);
@@ -28,7 +30,7 @@ pub fn encrypt(key: &[u8], plain: &[u8], rng: &mut (impl RngCore + CryptoRng)) -
     Some([&nonce[..], &bytes[..]].concat())
 }
 
-/// `None` if the key is wrong, or if any byte has changed.
+/// Decrypts the output of `encrypt`. Returns `None` if the key is wrong, or if any byte has changed.
 pub fn decrypt(key: &[u8], encrypted: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (nonce, rest) = encrypted.split_first_chunk::<NONCE_LEN>()?;
     let mut bytes = Zeroizing::new(rest.to_vec());

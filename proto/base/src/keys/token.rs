@@ -1,12 +1,17 @@
 //! Signs with keys in PKCS #11 tokens, which can fail or hang.
 //!
+//! A *module* is the library that the token's maker supplies, and each module has one thread. After a failure, a key
+//! remembers the *fault* and refuses to sign until a *probe*, a test signature, succeeds. A key's *turn* is a lock that
+//! lets only one caller of that key use the module at a time.
+//!
 //! ```text
 //!   caller ─▶ known fault? ─▶ the key's turn ─▶ the module's thread ─▶ token
 //!                 └─ fails at once                  └─ error or timeout: a fault, until `probe_tokens` succeeds
 //! ```
 //!
-//! Only the module's thread calls the maker's library, so a hanging token blocks no caller beyond its timeout. Keys
-//! take turns, so requests for statuses cannot keep a node from signing heads.
+//! Only the module's thread calls the maker's library, so a hanging token blocks no caller beyond its timeout. Because
+//! of the lock, the keys alternate at the module. So on a node, many requests for signed statuses cannot starve the key
+//! that signs the journal's heads.
 
 mod module;
 
@@ -32,7 +37,8 @@ const JOBS_MAX: usize = 8;
 
 type Job = Box<dyn FnOnce(&mut Module) + Send>;
 
-/// A module has one state for the whole process, so it has one thread.
+/// The job queue of each module's thread, by the path of its library. A module keeps one state for the whole process,
+/// so it gets only one thread.
 static MODULES: Mutex<BTreeMap<PathBuf, SyncSender<Job>>> = Mutex::new(BTreeMap::new());
 /// The keys that this process has opened.
 static KEYS: Mutex<Vec<Weak<TokenKey>>> = Mutex::new(Vec::new());
@@ -46,7 +52,7 @@ struct TokenKey {
 }
 
 impl TokenKey {
-    /// Asks the token, and remembers whether it works.
+    /// Asks the token for a signature. A failure becomes the key's fault, and a success clears the fault.
     fn ask(&self, message: &[u8]) -> Result<Signature, CannotSign> {
         let key = self.reference.clone();
         let message = message.to_vec();
@@ -74,7 +80,7 @@ impl ExternalKey for TokenKey {
     }
 }
 
-/// The key behind a reference. Does not call the token yet.
+/// Returns the signing key to which a reference points. Does not call the token yet.
 pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
     let public_key = reference.public_key;
     let callers = Semaphore::new(CALLERS_MAX);
@@ -83,7 +89,7 @@ pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
     SigningKey::external(public_key, key)
 }
 
-/// Generates a key, and tries it once.
+/// Generates a key in the token, tests it with one signature, and returns the reference to it.
 pub(super) fn generate(token: &TokenUri, id: Digest, purpose: &str) -> Result<KeyReference, CannotSign> {
     let uri = token.clone();
     let label = format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch"));
@@ -97,8 +103,8 @@ pub fn uses_tokens() -> bool {
     lock(&KEYS).iter().any(|it| it.strong_count() > 0)
 }
 
-/// Signs once with each key that this process has in a token. Blocks, and returns the longest time. Only this call
-/// ends a fault, so a service repeats it.
+/// Signs once with each key that this process has in a token. Blocks, and returns the time of the slowest signature.
+/// Only this call clears a key's fault, so a service must call it regularly.
 ///
 /// # Errors
 /// The first fault.
@@ -118,20 +124,21 @@ fn call<T: Send + 'static>(
     timeout: Duration,
     work: impl FnOnce(&mut Module) -> Result<T, TokenFault> + Send + 'static,
 ) -> Result<T, CannotSign> {
-    let (answer, answered) = mpsc::channel();
+    let (result_sender, result_receiver) = mpsc::channel();
     let job: Job = Box::new(move |module| {
-        // The caller may have given up.
-        let _ = answer.send(work(module).inspect_err(|_| module.reset()));
+        // Ignore a failed send: the caller may have timed out.
+        let _ = result_sender.send(work(module).inspect_err(|_| module.reset()));
     });
     let result = thread_of(&token.module).and_then(|jobs| {
         jobs.try_send(job).map_err(|_| TokenFault::Timeout)?;
-        answered.recv_timeout(timeout).map_err(|_| TokenFault::Timeout)?
+        result_receiver.recv_timeout(timeout).map_err(|_| TokenFault::Timeout)?
     });
     result.map_err(|fault| cannot_sign(token, &fault))
 }
 
+/// Returns the job queue of the thread for the module at `path`. Starts that thread on first use.
 fn thread_of(path: &Path) -> Result<SyncSender<Job>, TokenFault> {
-    // Two names of one library share its state.
+    // Two paths of the same library share its state, so they must lead to the same thread.
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let mut modules = lock(&MODULES);
     if let Some(jobs) = modules.get(&path) {

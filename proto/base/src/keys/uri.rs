@@ -35,13 +35,14 @@ pub enum BadUri {
     /// The syntax is wrong.
     #[error("expected pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE")]
     Syntax,
-    /// Ignoring this attribute could select another token.
+    /// An attribute is unsupported, repeated or misplaced. It is refused, because ignoring it could select another
+    /// token.
     #[error("the attribute `{0}` is unsupported, repeated, or on the wrong side of the `?`")]
     Attribute(String),
     /// The URI contains the PIN.
     #[error("other users can read a command line: put the PIN into a private file, and name it with pin-source")]
     PinValue,
-    /// A service runs in another folder than this command.
+    /// A path is relative. It must be absolute, because a service runs in another folder than this command.
     #[error("`{0}` must be an absolute path")]
     Path(&'static str),
 }
@@ -60,7 +61,7 @@ impl FromStr for TokenUri {
         let query_attributes = query.split('&').map(|it| (true, it));
         for (is_query, attribute) in path_attributes.chain(query_attributes) {
             let (name, value) = attribute.split_once('=').ok_or(BadUri::Syntax)?;
-            let place = match (is_query, name) {
+            let field = match (is_query, name) {
                 (false, "token") => &mut selector.label,
                 (false, "serial") => &mut selector.serial,
                 (false, "manufacturer") => &mut selector.manufacturer,
@@ -72,10 +73,10 @@ impl FromStr for TokenUri {
                 _ => return Err(BadUri::Attribute(name.to_owned())),
             };
             let value = percent_decode_str(value).decode_utf8().map_err(|_| BadUri::Syntax)?;
-            if place.is_some() {
+            if field.is_some() {
                 return Err(BadUri::Attribute(name.to_owned()));
             }
-            *place = Some(value.into_owned());
+            *field = Some(value.into_owned());
         }
         let module = absolute("module-path", &module.unwrap_or_default())?;
         let pin_file = pin_file.map(|it| absolute("pin-source", it.trim_start_matches("file:"))).transpose()?;
@@ -94,7 +95,8 @@ impl fmt::Display for TokenUri {
     }
 }
 
-/// The content of a key file whose key is in a token. With the public key, a service starts while its token is absent.
+/// The content of a key file whose key is in a token. It includes the public key, so that a service can start while its
+/// token is absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyReference {
     pub(super) token: TokenUri,

@@ -1,12 +1,13 @@
-//! Finds the user of a TCP socket in the output of `lsof -nP -FpufnT`.
+//! Finds the user of a TCP socket in the output of `lsof -nP -FpufnT`. On macOS, `peer_user` relies on this to learn
+//! who is at the other end of a loopback connection.
 //!
 //! Each line is one field, named by its first letter: `p` starts a process, `u` is its user, `f` starts one of its
 //! files, `n` has the two ends of a socket and `TST=` its state. No field contains text that a process can choose.
 
 use std::net::SocketAddr;
 
-/// Returns `own_user` if processes of that user, and of no other, hold the open socket at `peer` that is connected to
-/// `own`.
+/// Finds the open socket at `peer` that is connected to `own`. Returns `own_user` if only processes of that user hold
+/// the socket, and otherwise `None`.
 ///
 /// lsof names the user who holds a socket, not the user who created it. Any user can pass a socket to a set-user-ID
 /// program of root, so root is never returned.
@@ -35,7 +36,8 @@ fn parse_ends(name: &str) -> Option<[SocketAddr; 2]> {
     Some([local.parse().ok()?, remote.parse().ok()?].map(canonical))
 }
 
-/// A program can reach an IPv4 address through an IPv6 socket.
+/// Converts an IPv4-mapped IPv6 address to plain IPv4, because a program can reach an IPv4 address through an IPv6
+/// socket.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

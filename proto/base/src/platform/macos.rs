@@ -49,7 +49,7 @@ pub(super) fn abstract_socket(_name: &str) -> io::Result<net::SocketAddr> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "macOS has no abstract sockets"))
 }
 
-/// Asks lsof, which sees only the processes of this user.
+/// Asks lsof which user holds the end `peer` of a connection to `own`. lsof sees only the processes of this user.
 pub(super) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let mut command = Command::new(LSOF);
     // Print addresses and ports as numbers, no warnings, and only the fields that `lsof::find_user` reads.
@@ -85,12 +85,12 @@ pub fn ignores_signal(_number: i32) -> bool {
     false
 }
 
-/// Always empty: macOS has no file with the words of a process.
+/// Always empty: macOS has no file with the command line of a process.
 pub fn command_lines() -> Vec<(u32, Vec<String>)> {
     Vec::new()
 }
 
-/// Always empty: macOS has no such list in a file.
+/// Always empty: macOS has no file that lists the mounted file systems.
 pub fn mounts() -> String {
     String::new()
 }

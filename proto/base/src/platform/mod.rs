@@ -1,4 +1,5 @@
-//! Everything that differs between Linux and macOS. No other module of a crate that laptops build may name a system.
+//! Everything that differs between Linux and macOS. In the crates that are built for laptops, no other module may have
+//! code for one specific operating system.
 //!
 //! Services run only on Linux. The macOS side is type-checked by `deploy/macos.sh`, and has not run on a Mac.
 //! Where macOS cannot answer a question, the function fails or returns `None`.
@@ -49,7 +50,7 @@ pub struct Process {
     pub is_zombie: bool,
 }
 
-/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
+/// Whether this process ignores SIGHUP, so that it survives the end of its terminal. `nohup` starts a process that way.
 #[cfg(not(madsim))]
 pub fn ignores_hangup() -> bool {
     ignores_signal(rustix::process::Signal::HUP.as_raw())
@@ -85,8 +86,8 @@ pub fn allocate(file: &std::fs::File, offset: u64, bytes: u64) -> io::Result<()>
 
 /// Returns the user who owns the end `peer` of an open loopback TCP connection to `own`.
 ///
-/// `None` means that the user is unknown: the caller must refuse the connection. macOS names only the user of this
-/// process, and no user if this process runs as root.
+/// `None` means that the user is unknown: the caller must refuse the connection. On macOS, the result can only be the
+/// user of this process, and it is always `None` if this process runs as root.
 #[cfg(not(madsim))]
 pub async fn peer_user(peer: std::net::SocketAddr, own: std::net::SocketAddr) -> Option<u32> {
     system::peer_user(peer, own).await

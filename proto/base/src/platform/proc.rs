@@ -6,11 +6,11 @@ use rustix::process::{self, Pid};
 
 use super::Process;
 
-/// All processes that this process can name. Empty if the system does not list them.
+/// All processes that this process can address by their id. Empty if the system does not list them.
 pub fn processes() -> Vec<Process> {
-    // The numbers in the /proc of another namespace name other processes.
-    let number = std::process::id().to_string();
-    if !fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == number.as_str()) {
+    // If /proc belongs to another PID namespace, its ids would mean other processes here, so list none.
+    let own_id = std::process::id().to_string();
+    if !fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == own_id.as_str()) {
         return Vec::new();
     }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
@@ -22,14 +22,14 @@ fn read(name: &str) -> Option<Process> {
     let id = Pid::from_raw(name.parse().ok()?)?;
     let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
     let stat = String::from_utf8_lossy(&stat);
-    // The program's name comes before these fields, and may have any character.
+    // The line is `ID (NAME) STATE PARENT ...`. The name may contain any character, so split at the last `) `.
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     let is_zombie = fields.next()? == "Z";
     let parent = Pid::from_raw(fields.next()?.parse().ok()?)?;
     Some(Process { id, parent, is_zombie })
 }
 
-/// The id and the words of each process that this process can see.
+/// The id and the command line arguments of each process that this process can see.
 pub fn command_lines() -> Vec<(u32, Vec<String>)> {
     let read = |entry: fs::DirEntry| {
         let id = entry.file_name().to_str()?.parse().ok()?;

@@ -4,12 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 
 /// The system's lists of TCP connections.
 const LISTS: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
-/// How often the lists are read. A list that changes while it is read can lack a connection.
+/// How often to read the lists before giving up. If a list changes while it is read, a connection can be missing.
 const READ_ATTEMPTS: usize = 3;
-/// State of an open connection. Once a program has closed its end, the system lists that end as one of root.
+/// The state code of an open connection. Other states are ignored, because the system lists an end as owned by root
+/// once its program has closed it.
 const ESTABLISHED: &str = "01";
 
-/// The user who has the end `peer` of a connection to `own`. `None` if the system does not list it.
+/// The user who owns the end `peer` of a connection to `own`. `None` if the system does not list it.
 pub(crate) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     for _ in 0..READ_ATTEMPTS {
         for path in LISTS {
@@ -27,7 +28,7 @@ pub(crate) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> 
 fn find_user(list: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let ends = [peer, own].map(|it| Some((it.ip().to_canonical(), it.port())));
     list.lines().find_map(|line| {
-        // Number, own address, other address, state, queues, timer, retransmissions, user.
+        // The columns: number, local address, remote address, state, queues, timer, retransmissions, user.
         let words: Vec<&str> = line.split_whitespace().take(8).collect();
         let [_, from, to, state, _, _, _, user] = words[..] else {
             return None;
@@ -48,7 +49,7 @@ fn address(text: &str) -> Option<(IpAddr, u16)> {
         Ok(bytes) => IpAddr::from(bytes),
         Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?),
     };
-    // A program can reach an IPv4 address through an IPv6 socket.
+    // Convert an IPv4-mapped address to plain IPv4, because a program can reach an IPv4 address through an IPv6 socket.
     Some((ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 

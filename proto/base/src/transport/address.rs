@@ -37,8 +37,8 @@ pub fn check_address(address: &str) -> Result<(), TransportError> {
     Ok(())
 }
 
-/// Rejects malformed addresses of the nodes `names`. On its first start a process knows no other nodes, so it needs the
-/// address of at least one of them.
+/// Rejects a malformed entry in `addresses` for any of the nodes in `names`. On the first start, at least one of these
+/// nodes must have an address, because the process has not learned of any other node yet.
 pub fn check_addresses<'a>(
     names: impl Iterator<Item = &'a str>,
     addresses: &BTreeMap<String, String>,

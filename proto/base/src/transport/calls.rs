@@ -6,7 +6,8 @@
 //! ```
 //!
 //! So the resources of one identity are bounded, however many connections it opens, and other callers are still served.
-//! A [`CallPermit`] keeps a call counted. This module holds one until the response is ready or the caller disconnects.
+//! A [`CallPermit`] keeps a call counted. This module holds the permit until the response is ready or the caller
+//! disconnects.
 //! A handler whose work continues after that must hold a clone: see [`call_permit`].
 
 use std::collections::BTreeMap;
@@ -110,7 +111,7 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        // The service itself rejects a caller without an identity.
+        // A call without an identity is not counted. The service itself rejects it.
         let mut permit = CallPermit::default();
         if let Some(Caller(caller, _)) = request.extensions().get::<Caller>() {
             let Some(counted) = self.limiter.count_call(caller) else {
@@ -123,7 +124,8 @@ where
         }
         let response = self.inner.call(request);
         Box::pin(async move {
-            // A handler may drop the request, and with it the other clone, before it has finished.
+            // Hold the permit here too. A handler may drop the request, with its clone of the permit, before it
+            // finishes.
             let _permit = permit;
             response.await
         })

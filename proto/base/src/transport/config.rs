@@ -44,8 +44,8 @@ pub struct Limits {
     pub header_list_bytes_max: u32,
     /// Streams that a peer has opened and reset, and that wait for cleanup. Above this number the connection is closed.
     pub reset_streams_max: usize,
-    /// Concurrent handshakes, at most a quarter of the process's descriptors. At the limit, a new one replaces the
-    /// oldest handshake of the source with most handshakes.
+    /// Concurrent handshakes, at most a quarter of the process's descriptors. At the limit, a new handshake replaces
+    /// the oldest handshake of the source address that has the most handshakes.
     pub handshakes_max: usize,
     /// Concurrent handshakes from one source address. At the limit, a new one replaces the oldest one of that source.
     pub handshakes_per_source_max: usize,
@@ -54,7 +54,7 @@ pub struct Limits {
     /// Whether the upper half of the process's descriptors is reserved for other listeners. A connection that would
     /// take one of them is closed at once.
     pub low_priority: bool,
-    /// Open calls of one identity, over all its connections. One more is answered with `limit`.
+    /// Open calls of one identity, over all its connections. A further call gets the status `limit`.
     pub calls_per_caller_max: usize,
     /// Timeout of a handshake.
     pub handshake_deadline: Duration,

@@ -4,7 +4,8 @@
 //! files. Open connections continue until one of their certificates expires. A failed reload changes nothing. Session
 //! resumption is off, so every connection passes all checks.
 //!
-//! Nodes, sentinel and actuator can start with an expired certificate, because a pinned key suffices on the RED line.
+//! Nodes, sentinel and actuator can start with an expired certificate, because a pinned key suffices on the RED line,
+//! the connection over which the sentinel sends its stops.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -49,15 +50,16 @@ pub(super) struct Material {
     pub(super) clients: Arc<dyn ClientCertVerifier>,
     pub(super) pins: Pins,
     pub(super) validity: Validity,
+    /// This process's certificate chain and private key.
     own: Arc<CertifiedKey>,
 }
 
-/// What happens if the own certificate is not valid now.
+/// What to do if this process's own certificate has expired or is not valid yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OutOfValidity {
-    /// It is rejected.
+    /// Reject the certificate.
     Refused,
-    /// It is accepted if its holder uses the RED line.
+    /// Accept the certificate if this process uses the RED line: if it is a node, the sentinel or the actuator.
     OpensTheRedLine,
 }
 
@@ -92,7 +94,7 @@ impl Credentials {
         reloaded
     }
 
-    /// Records why a reload was refused, if it failed before the certificates were read.
+    /// Records why a reload was refused. Other code calls this if a reload fails before the certificates are read.
     pub fn refuse_reload(&self, why: String) {
         self.0.refused_reload.store(Some(Arc::new(why)));
     }
@@ -265,7 +267,8 @@ fn own_leaf(config: &Tls, organism: OrganismId, own: &CertifiedKey, pins: &Pins)
         let found = leaf.identity.organism;
         return Err(TransportError::WrongOrganism { path: path(), expected: organism, found });
     }
-    // Peers would reject a key that is not pinned. This error names the file.
+    // If the configuration pins this process's own name, its key must match. Peers would reject another key anyway, but
+    // an error here can name the file.
     if pins.knows(&leaf.identity) {
         pins.check(&leaf.identity, &leaf.spki).map_err(refuse)?;
     }
@@ -287,7 +290,7 @@ fn check_chain(
     };
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(world::now_unix_ms()));
     let checked = if is_self_signed(first) {
-        // Peers judge it by its admission.
+        // A self-signed certificate has no chain. Peers accept it if the journal has admitted its key.
         check_dates(leaf, now)
     } else if leaf.usable_by(End::Client) {
         clients.verify_client_cert(first, rest, now).map(drop)

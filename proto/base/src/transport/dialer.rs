@@ -1,4 +1,6 @@
-//! Opens connections to other processes. A link connects on first use, and again after a lost connection.
+//! Opens connections to other processes. A dialer creates a *link* for each peer. The link connects on first use, and
+//! again after a lost connection. Its *line* is its purpose, and decides how strictly the peer's certificate is
+//! checked.
 //!
 //! ```text
 //!   TCP ─▶ TLS: is this the dialled peer? ─▶ its first bytes: does it accept us? ─▶ requests
@@ -75,14 +77,15 @@ impl Dialer {
         self.link(address, peer, Line::Red)
     }
 
-    /// Like [`Dialer::channel`], only for answers that prove themselves, such as the changes of the roster. A pinned or
-    /// admitted key of `peer` suffices, because this process may have missed the renewal of its admission.
+    /// Like [`Dialer::channel`], but only for answers that carry their own proof, such as the changes of the roster. A
+    /// pinned or admitted key of `peer` suffices, because this process may have missed the renewal of the peer's
+    /// admission.
     pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.link(address, peer, Line::Rosters)
     }
 
     /// Like [`Dialer::roster_line`], but accepts any key, because this process may have missed the replacement of `peer`.
-    /// An impostor can answer. So send no secret, and ignore every answer that does not prove itself.
+    /// An impostor can answer. So send no secret, and ignore every answer that carries no proof of its own.
     pub fn unverified_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.link(address, peer, Line::Unverified)
     }
@@ -122,7 +125,7 @@ pub(super) enum Line {
     Ordinary,
     /// Fetches the changes of the roster.
     Rosters,
-    /// Fetches them from a peer with an unknown key.
+    /// Fetches the changes of the roster from a peer whose key is unknown.
     Unverified,
     /// Delivers REDs. No expiry closes it.
     Red,
@@ -130,8 +133,9 @@ pub(super) enum Line {
 
 type Connection = TokioIo<Expiring<TlsStream<TcpStream>>>;
 
-/// Tries the configured and the admitted address at the same time. The configured one may lead to a lost host, or it may
-/// be this host's only route to the peer. If both fail, the error is that of the admitted address.
+/// Connects to the peer at its configured address. After the root has replaced a party, the roster may give the peer
+/// another address, the *admitted* one. Then both are tried at the same time: the configured address may lead to a lost
+/// host, but it may also be this host's only route to the peer. If both fail, returns the admitted address's error.
 async fn connect(target: Arc<Target>, connector: TlsConnector) -> Result<Connection, tower::BoxError> {
     let configured = pin!(connect_at(&target, &target.address, &connector));
     let own_role = target.credentials.identity().role;
@@ -157,9 +161,9 @@ async fn connect_at(target: &Target, address: &str, connector: &TlsConnector) ->
             None => error.into(),
         }
     };
-    // No host name is sent or compared, because the verifier knows the expected identity.
+    // No host name is sent or compared, because the certificate check in `verify.rs` knows the expected identity.
     let placeholder_name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::UNSPECIFIED));
-    let own = target.credentials.validity();
+    let own_validity = target.credentials.validity();
     let mut tls = connector.connect(placeholder_name, tcp).await.map_err(classify_error)?;
     // A TLS 1.3 client finishes its handshake before the server has checked the client's certificate. An HTTP/2 server
     // sends first (RFC 9113 §3.4). So its first bytes prove that it has accepted the certificate, and waiting for them
@@ -170,9 +174,10 @@ async fn connect_at(target: &Target, address: &str, connector: &TlsConnector) ->
     }
     let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let leaf = Leaf::parse(leaf.ok_or("no server certificate")?)?;
-    let end_ms = expiring::end_ms(world::now_unix_ms(), own.expires_at_ms, leaf.validity().expires_at_ms);
+    let end_ms = expiring::end_ms(world::now_unix_ms(), own_validity.expires_at_ms, leaf.validity().expires_at_ms);
     let end_ms = (target.line != Line::Red).then_some(end_ms);
     let closed = expiring::until_closed(target.credentials.clone(), leaf, end_ms);
+    // An unverified line accepts any key, so neither an expiry nor a replaced key closes it.
     Ok(TokioIo::new(Expiring::new(tls, (target.line != Line::Unverified).then_some(closed))))
 }
 
@@ -189,7 +194,8 @@ impl Link {
         LinkChannel::new(self.channel.clone())
     }
 
-    /// The interceptor for a generated client. It names the caller if the connection does not.
+    /// The interceptor for a generated client. It only has work in the simulation, where it adds the caller's identity
+    /// to each request.
     pub fn interceptor(&self) -> CallerHeader {
         CallerHeader(())
     }

@@ -1,14 +1,17 @@
-//! The admissions that this process knows: TLS keys and addresses that follow from the journal.
+//! The admissions that this process has learned from the journal. An *admission* binds the name of a party to a TLS key
+//! until an expiry, and may give its address. A *seat* is a position in the roster: a node, a verifier, the sentinel or
+//! the actuator. A *leaf* here is a peer's certificate.
 //!
 //! ```text
 //!   proven roster, admitted subjects ─▶ Directory ─┬▶ handshake: is this key admitted for this name?
 //!                                                  └▶ address of a node or verifier, unless the configuration has one
 //! ```
 //!
-//! An address is only a hint: the key decides who has answered. The caller proves what it passes in.
+//! An address is only a hint: the key decides who has answered. The directory verifies nothing, so its callers must
+//! pass in only rosters and subjects that they have verified.
 //!
-//! Configurations still have the pins and addresses of parties that the root has replaced. So after the first
-//! replacement, an admission excludes all other keys of its seat, and a link also tries the admitted address.
+//! When the root replaces a party, the configuration files still hold the old pin and address. So after the first
+//! replacement, a seat with an admission accepts only the admitted key, and a link also tries the admitted address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -23,7 +26,7 @@ use crate::certificate::Leaf;
 use crate::file;
 use crate::identity::{PeerIdentity, Role};
 
-/// A kind of listener whose address an admission has.
+/// The kinds of listener for which an admission gives an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
     /// A node, for all callers except nodes.
@@ -38,8 +41,9 @@ pub enum Service {
 #[derive(Debug, Default)]
 pub struct Directory {
     known: RwLock<Known>,
+    /// Signals that a handshake has refused a peer that claims to be a node.
     unknown_node: Notify,
-    /// Wakes the open connections, whose peer may have been replaced.
+    /// Wakes the open connections after each change, so that they check whether their peer has been replaced.
     changed: Notify,
 }
 
@@ -49,7 +53,7 @@ struct Known {
     /// The latest replacement in that roster.
     replacement: Option<ReplacementV1>,
     subjects: BTreeMap<String, AdmittedV1>,
-    /// Whether an admission excludes the other keys of a gate, runner or brain.
+    /// Whether a gate, runner or brain that has an admission may use only the admitted key.
     pins_services: bool,
 }
 
@@ -61,13 +65,15 @@ impl Known {
         let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), it.admission_optional.as_deref()));
         let verifiers = roster.clone().flat_map(|it| &it.verifiers);
         let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), it.admission_optional.as_deref()));
-        let pinned = roster.zip(&self.replacement).flat_map(|(roster, it)| {
+        // The admissions of sentinel and actuator are in the replacement, so they exist only after one.
+        let sentinel_and_actuator = roster.zip(&self.replacement).flat_map(|(roster, it)| {
             [
                 (Role::Sentinel, roster.sentinel.name.as_str(), it.sentinel_optional.as_ref()),
                 (Role::Actuator, roster.actuator.name.as_str(), it.actuator_optional.as_ref()),
             ]
         });
-        let seats = nodes.chain(verifiers).chain(pinned).filter(move |(seat_role, ..)| *seat_role == role);
+        let seats =
+            nodes.chain(verifiers).chain(sentinel_and_actuator).filter(move |(seat_role, ..)| *seat_role == role);
         seats.filter_map(|(_, name, admission)| Some((name, admission?)))
     }
 
@@ -81,10 +87,12 @@ impl Known {
             return self.seats(peer.role).any(|(name, _)| name != peer.name);
         }
         let parties = self.replacement.iter().flat_map(|it| &it.parties);
-        let names = BTreeSet::from_iter(parties.map(|it| it.name.as_str()));
-        names.contains(peer.name.as_str())
+        let changed_names = BTreeSet::from_iter(parties.map(|it| it.name.as_str()));
+        // The replacement lists this peer, the roster has no seat for it, and another listed party of its role is
+        // admitted.
+        changed_names.contains(peer.name.as_str())
             && self.roster.as_ref().is_some_and(|it| !it.has_seat(&peer.name))
-            && self.seats(peer.role).any(|(name, _)| names.contains(name))
+            && self.seats(peer.role).any(|(name, _)| changed_names.contains(name))
     }
 }
 
@@ -102,7 +110,8 @@ impl Directory {
         Ok(directory)
     }
 
-    /// Takes the admissions of a roster, unless a later one is known. Forgets the parties that have left.
+    /// Adopts the admissions of a roster, if that roster is newer than the known one. Forgets the parties that have
+    /// left.
     pub fn learn_roster(&self, roster: &RosterV1) {
         let mut known = self.write();
         if known.roster.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
@@ -126,7 +135,8 @@ impl Directory {
         self.changed.notify_waiters();
     }
 
-    /// Whether another key has taken the place of this one. No configured pin and no authority changes that.
+    /// Whether the journal has replaced the key of this certificate with another key. A replaced key is refused even if
+    /// the configuration pins it, or the certificate authority has signed it.
     pub fn is_replaced(&self, leaf: &Leaf) -> bool {
         let known = self.read();
         let peer = &leaf.identity;
@@ -181,12 +191,13 @@ impl Directory {
         usable.chain(configured.clone()).collect()
     }
 
-    /// Whether an admission binds the certificate's key, role and name, and lasts as long as the certificate.
+    /// Whether an admission matches the certificate's key, role and name, and lasts at least as long as the
+    /// certificate.
     pub fn admits(&self, leaf: &Leaf) -> bool {
         self.admitted_until(leaf).is_some_and(|end| leaf.validity().expires_at_ms <= end)
     }
 
-    /// The end of the admission that binds the certificate's key, role and name.
+    /// Returns when the admission that matches the certificate's key, role and name expires. `None` if none matches.
     pub fn admitted_until(&self, leaf: &Leaf) -> Option<u64> {
         let role = leaf.identity.role;
         let name = leaf.identity.name.as_str();
@@ -203,7 +214,8 @@ impl Directory {
         self.unknown_node.notify_one();
     }
 
-    /// Waits for such a peer. This process may have missed the roster that admits it.
+    /// Waits until a handshake refuses a peer that calls itself a node. This process may have missed the roster that
+    /// admits the peer, so the caller then fetches newer rosters.
     pub async fn unknown_node_called(&self) {
         self.unknown_node.notified().await;
     }

@@ -1,4 +1,5 @@
-//! Errors before the first call between two processes. Each has its own text, exit code and hint.
+//! Errors in setting up the transport: in the TLS settings and files, in addresses, or in starting a listener. Each has
+//! its own text, exit code and hint.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

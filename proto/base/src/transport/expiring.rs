@@ -18,16 +18,17 @@ use crate::world;
 /// The longest sleep before the clock is read again. People and time servers may change the clock.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Returns when a connection must end that begins at `now_ms`. The other arguments are the expiries of both
-/// certificates.
+/// Returns the time at which a connection that begins at `now_ms` must end. `own_ms` and `peer_ms` are the expiries of
+/// this process's certificate and of the peer's certificate.
 ///
-/// The peer's certificate was valid when the handshake began, so its expiry always counts. If the own certificate had
-/// expired before, the peer has accepted its pinned key, and the expiry no longer counts.
+/// The peer's certificate was valid when the handshake began, so its expiry always counts. If this process's
+/// certificate has already expired, the peer must have accepted its pinned key instead, so that expiry is ignored.
 pub(super) fn end_ms(now_ms: u64, own_ms: u64, peer_ms: u64) -> u64 {
     if own_ms > now_ms { own_ms.min(peer_ms) } else { peer_ms }
 }
 
-/// Returns when the connection to `peer` must end. Without `end_ms` no expiry ends it.
+/// Waits until the connection to `peer` must end: at `end_ms`, or when the journal replaces the peer's key. Without
+/// `end_ms`, only a replacement ends the wait.
 pub(super) async fn until_closed(credentials: Credentials, peer: Leaf, end_ms: Option<u64>) {
     tokio::select! {
         biased;
@@ -40,14 +41,14 @@ pub(super) async fn until_closed(credentials: Credentials, peer: Leaf, end_ms: O
     }
 }
 
-/// Returns at `end_ms` by the clock of this process, in milliseconds since 1970.
+/// Sleeps until `end_ms` by the clock of this process, in milliseconds since 1970.
 async fn sleep_until_unix_ms(end_ms: u64) {
     while let Some(left) = left(end_ms, world::now_unix_ms()) {
         world::sleep(left).await;
     }
 }
 
-/// Returns how long to sleep before the clock is read again. `None` at the end.
+/// Returns how long to sleep before the clock is read again. `None` once `end_ms` is reached.
 fn left(end_ms: u64, now_ms: u64) -> Option<Duration> {
     let left = end_ms.checked_sub(now_ms).filter(|left| *left > 0)?;
     Some(Duration::from_millis(left).min(CLOCK_CHECK_INTERVAL))
@@ -77,6 +78,8 @@ impl<S> Expiring<S> {
         &mut self.stream
     }
 
+    /// Checks that the stream has not expired. Also arranges that the expiry wakes the calling task.
+    ///
     /// # Errors
     /// Once the stream has expired.
     fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {

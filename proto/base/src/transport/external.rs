@@ -13,13 +13,14 @@ use super::{TransportError, credentials};
 /// The protocol (ALPN) of [`HttpService`](super::HttpService).
 const HTTP: &str = "http/1.1";
 
-/// The trusted authorities and the own certificate of a connection. It speaks TLS 1.2 and 1.3.
+/// The TLS settings of a connection: the trusted authorities and, optionally, this process's own certificate. The
+/// connection may use TLS 1.2 or 1.3.
 #[derive(Clone)]
 pub struct ExternalConnector(pub(super) ClientConfig);
 
 impl ExternalConnector {
-    /// Trusts only the authorities in the file `authority`, and speaks `protocol` (ALPN). With `own`, a certificate and
-    /// its key, it also proves its own identity.
+    /// Trusts only the authorities in the file `authority`, and speaks `protocol` (ALPN). If `own` gives the files of a
+    /// certificate and its key, this process also proves its identity with them.
     pub fn new(
         authority: &Path,
         own: Option<(&Path, &Path)>,

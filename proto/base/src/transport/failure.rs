@@ -6,7 +6,8 @@
 //!         └─ the peer's first bytes of HTTP/2 ─────────▶ connected: what fails from here on is cut off
 //! ```
 //!
-//! These cases are never told apart by a text. An error keeps its type on its way through gRPC.
+//! The real transport tells these cases apart by the error's type, which survives the gRPC layers, and never by its
+//! text.
 
 use tonic::Status;
 
@@ -84,7 +85,7 @@ impl ProcessError for NotTrusted {
     }
 }
 
-/// How a call failed that no service has answered.
+/// How a call has failed, if the failure came from the transport and not from the called service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failed {
     /// No byte of the request was sent. Retries fail until a certificate is changed.
@@ -95,7 +96,7 @@ pub enum Failed {
     CutOff,
 }
 
-/// Classifies a status that no service has written.
+/// Classifies an error status that came from the transport, and not from the called service.
 #[cfg(not(madsim))]
 pub fn failed(status: &Status) -> Failed {
     let mut failed = Failed::CutOff;
@@ -112,8 +113,8 @@ pub fn failed(status: &Status) -> Failed {
     failed
 }
 
-/// Classifies a status that no service has written. The simulated network marks a refused connection only by this word,
-/// and has no certificates.
+/// Classifies an error status that came from the transport, and not from the called service. The simulated network has
+/// no certificates, and marks a refused connection only by the word "refused" in the message.
 #[cfg(madsim)]
 pub fn failed(status: &Status) -> Failed {
     if status.message().to_ascii_lowercase().contains("refused") { Failed::NeverConnected } else { Failed::CutOff }
@@ -123,11 +124,11 @@ pub fn failed(status: &Status) -> Failed {
 pub fn status_text(status: &Status) -> String {
     let mut text = status.message().to_owned();
     if let Some(source) = std::error::Error::source(status) {
-        let more = exit::chain(source);
-        if more.contains(&text) {
-            text = more;
-        } else if !text.contains(&more) {
-            text = format!("{text}: {more}");
+        let source_text = exit::chain(source);
+        if source_text.contains(&text) {
+            text = source_text;
+        } else if !text.contains(&source_text) {
+            text = format!("{text}: {source_text}");
         }
     }
     text

@@ -1,5 +1,5 @@
-//! Posts one message to an HTTP service outside the organism, or reads one, with limited sizes. The caller sets the
-//! deadline.
+//! An HTTP client for services outside the organism, such as forges, language models and webhooks. It limits the size
+//! of answers. The caller sets the deadline. The *head* of an answer is its status and headers.
 //!
 //! Each connection serves one message. There are no redirects or retries, and no proxy unless the caller asks for one.
 
@@ -118,7 +118,7 @@ impl HttpService {
     /// Posts JSON and reads the whole answer. `check` sees the head of the answer before the body is read.
     ///
     /// # Errors
-    /// [`HttpError`], also with the sentence of `check`.
+    /// [`HttpError`]. If `check` refuses the answer, the error carries its message.
     pub async fn ask(
         &self,
         body: Vec<u8>,
@@ -158,7 +158,8 @@ impl HttpService {
         read_whole(self.send(method, headers, body).await?, bytes_max, |_| Ok(())).await
     }
 
-    /// Posts JSON to a path below the service's URL. The caller reads the answer while it arrives, and limits its size.
+    /// Posts JSON to a path below the service's URL. The caller reads the answer while it arrives, and must limit its
+    /// size.
     pub async fn stream(&self, path: &str, headers: HeaderMap, body: Vec<u8>) -> Result<Response<Body>, HttpError> {
         let url = format!("{}/{}", self.url.to_string().trim_end_matches('/'), path.trim_start_matches('/'));
         let request = self.request(Method::POST, &url)?.headers(headers).header(CONTENT_TYPE, JSON);
@@ -200,7 +201,7 @@ impl HttpService {
 
 impl From<reqwest::Error> for HttpError {
     fn from(error: reqwest::Error) -> HttpError {
-        // The path of a webhook is often its secret.
+        // Keep the URL out of the message, because the path of a webhook is often its secret.
         let error = error.without_url();
         match refused_certificate(&error) {
             Some(reason) => HttpError::Untrusted(reason),
@@ -215,7 +216,7 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
     if let Some(reason @ rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
         return Some(reason.to_string());
     }
-    // The `source` of an I/O error skips the error that it wraps.
+    // Unwrap an I/O error by hand, because its `source` would skip the error that it wraps.
     match error.downcast_ref().and_then(io::Error::get_ref) {
         Some(wrapped) => refused_certificate(wrapped),
         None => refused_certificate(error.source()?),
@@ -226,7 +227,7 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
 fn parse(text: &str, scheme: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|fault| format!("not a URL: {fault}"))?;
     let host = url.host().unwrap_or_default();
-    // A password before the @ would be printed with the configuration.
+    // Refuse a login before an @, because its password would be printed with the configuration.
     let has_login = url.authority().is_some_and(|it| it.as_str().contains('@'));
     if url.scheme_str() != Some(scheme) || host.is_empty() || has_login {
         return Err(format!("not {scheme}://host[:port]/path"));
@@ -254,7 +255,7 @@ async fn read_whole(
     }
 }
 
-/// Refuses a head that is too large, and a compressed body: its bytes are not the content.
+/// Refuses an answer whose headers are too large. Also refuses a compressed body, because nothing here decompresses it.
 fn check_head(head: &response::Parts) -> Result<(), String> {
     let headers = head.headers.iter();
     let bytes: usize = headers.map(|(name, value)| name.as_str().len() + value.len()).sum();

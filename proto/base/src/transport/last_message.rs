@@ -1,12 +1,12 @@
-//! Ends a request together with its last message.
+//! Sends the end of a gRPC request together with its last message, which makes each call faster.
 //!
 //! ```text
 //!   tonic alone     headers, message │ end            two TLS records, two writes here, two reads at the peer
 //!   this module     headers, message and end          one of each
 //! ```
 //!
-//! tonic sends the end of each request in an empty frame of its own. A service starts only after that frame, so it would
-//! delay each call.
+//! tonic sends the end of each request in an empty frame of its own. A service starts only after that frame, so the
+//! extra frame would delay each call.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -42,7 +42,7 @@ impl Service<Request<Body>> for LinkChannel {
     }
 }
 
-/// A body that reads one frame ahead. So it knows with the last frame that no other follows.
+/// A body that reads one frame ahead. So when it returns the last frame, it already knows that no other follows.
 struct ReadAhead {
     body: Body,
     /// The frame after the last returned one, if it was ready.

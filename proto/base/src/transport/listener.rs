@@ -2,12 +2,13 @@
 //! tonic.
 //!
 //! ```text
-//!   accept ──▶ handshake task (deadline, oldest is closed) ──▶ Connection{identity} ──▶ tonic ──▶ service
+//!   accept ──▶ handshake task (limited in time and number) ──▶ Connection{identity} ──▶ tonic ──▶ service
 //!     │                 └─ refused: alert, end of stream, then read and discard what the peer still sends
 //!     └─ an error never ends the loop; lack of descriptors slows it down
 //! ```
 //!
-//! On the RED line, all connections except the sentinel's get threads of their own. So their calls do not delay a RED.
+//! A listener of the *RED line* receives the sentinel's stops. If it admits other roles too, a second server on
+//! separate threads handles all connections except the sentinel's. So their calls do not delay a RED.
 //!
 //! No byte of HTTP/2 is read from a peer that has not proved its identity. The accept loop runs inside the future that
 //! [`serve`] returns, so it cannot stop unnoticed.
@@ -146,6 +147,7 @@ pub async fn serve(
         draining: draining.map(drop).boxed().shared(),
     };
     let (hand_over, connections) = ready_connections();
+    // On the RED line, all other roles get a second server with its own queue. Otherwise there is only one queue.
     let (hand_over_others, others) = match pin_suffices {
         Some(_) if admits_others => {
             let (hand_over, connections) = ready_connections();
@@ -156,7 +158,7 @@ pub async fn serve(
         _ => (hand_over.clone(), None),
     };
     let server = services.answer(http2(&limits), connections);
-    let mut server = pin!(both(server, others));
+    let mut server = pin!(run_servers(server, others));
     {
         let handshaker = Handshaker {
             acceptor: TlsAcceptor::from(Arc::new(config)),
@@ -210,7 +212,7 @@ impl Services {
     }
 }
 
-/// A queue of authenticated connections.
+/// Creates a queue of authenticated connections. Handshake tasks send into it, and a server reads the stream.
 fn ready_connections() -> (mpsc::Sender<Connection>, impl Stream<Item = Connection> + Send + 'static) {
     let (hand_over, mut ready) = mpsc::channel(READY_CONNECTIONS_MAX);
     let connections = futures::stream::poll_fn(move |context| ready.poll_recv(context));
@@ -218,7 +220,7 @@ fn ready_connections() -> (mpsc::Sender<Connection>, impl Stream<Item = Connecti
 }
 
 /// Runs two servers until both have ended, or until one fails. The second one gets threads of its own.
-async fn both<S, O>(server: S, others: Option<O>) -> Result<(), TransportError>
+async fn run_servers<S, O>(server: S, others: Option<O>) -> Result<(), TransportError>
 where
     S: Future<Output = Result<(), tonic::transport::Error>>,
     O: Future<Output = Result<(), tonic::transport::Error>> + Send + 'static,
@@ -303,7 +305,8 @@ struct Handshaker {
 }
 
 impl Handshaker {
-    /// Runs the handshake in its own task.
+    /// Runs the handshake in its own task, and then hands the connection over to a server. The task ends early if it is
+    /// *evicted*, which means that a newer handshake has taken its place in the limited table.
     fn open(&self, tcp: TcpStream, peer: SocketAddr) {
         let (handshake, evicted) = self.pending.begin(peer.ip());
         let acceptor = self.acceptor.clone();
@@ -311,7 +314,7 @@ impl Handshaker {
         let hand_over = self.hand_over.clone();
         let hand_over_others = self.hand_over_others.clone();
         let credentials = self.credentials.clone();
-        let own = credentials.validity();
+        let own_validity = credentials.validity();
         let pin_suffices = self.pin_suffices;
         world::spawn(async move {
             let mut evicted = evicted;
@@ -335,15 +338,16 @@ impl Handshaker {
             };
             let identity = leaf.identity.clone();
             let (closes_at_ms, hand_over) = match pin_suffices {
+                // The sentinel's connection on the RED line never expires.
                 Some(role) if role == identity.role => (None, hand_over),
                 _ => {
-                    let theirs = leaf.validity().expires_at_ms;
+                    let peer_expiry_ms = leaf.validity().expires_at_ms;
                     let now_ms = world::now_unix_ms();
-                    (Some(expiring::end_ms(now_ms, own.expires_at_ms, theirs)), hand_over_others)
+                    (Some(expiring::end_ms(now_ms, own_validity.expires_at_ms, peer_expiry_ms)), hand_over_others)
                 }
             };
             match handshake.establish() {
-                // A closed receiver means that the server is stopping.
+                // Ignore a failed send, which only means that the server is stopping.
                 Some(slot) => drop(
                     hand_over
                         .send(Connection {
@@ -362,6 +366,8 @@ impl Handshaker {
     }
 }
 
+/// Runs the TLS handshake, and returns the stream with the peer's certificate. An error includes the socket, so that
+/// the caller can close it gracefully.
 async fn accept_tls(
     acceptor: &TlsAcceptor,
     tcp: TcpStream,
@@ -379,7 +385,7 @@ async fn accept_tls(
 
 fn leaf(tls: &TlsStream<TcpStream>) -> io::Result<Leaf> {
     let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    // The verifier has already admitted this leaf. Here it is only parsed again.
+    // The handshake has already checked this certificate, in `verify.rs`. Here it is only parsed again.
     let leaf = leaf.ok_or_else(|| io::Error::other("no client certificate"))?;
     Leaf::parse(leaf).map_err(io::Error::other)
 }

@@ -8,8 +8,9 @@
 //!
 //! [`failed`] classifies failed calls, for example by rejected certificates.
 //!
-//! Both worlds have the same names and signatures, so code that calls or serves needs no `cfg`. Each method decides by
-//! [`caller`] what a caller may do. This module knows no methods.
+//! The real and the simulated transport (the two *worlds*) have the same names and signatures, so code that calls or
+//! serves needs no `cfg`. This module knows no RPC methods. Each method asks [`caller`] who is calling, and decides
+//! itself what that caller may do.
 //!
 //! The simulation has no TLS. There a link writes its identity into the metadata of each request, and the listener
 //! applies the same admission rule to it. The real transport never reads that metadata.
@@ -76,7 +77,7 @@ pub use world::{LinkChannel, read_certificate};
 
 /// Names the type of a generated client that calls through a [`Link`]: `client_type!(path::to::NodeClient)`.
 ///
-/// The value is `NodeClient::with_interceptor(link.channel(), link.introduction())` in both worlds.
+/// The value is `NodeClient::with_interceptor(link.channel(), link.interceptor())` in both worlds.
 #[cfg(not(madsim))]
 #[macro_export]
 macro_rules! client_type {

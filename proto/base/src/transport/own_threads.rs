@@ -1,7 +1,8 @@
-//! Runs a server on threads of its own.
+//! Runs a server in a second tokio runtime, on threads of its own. A listener of the RED line uses this for all callers
+//! except the sentinel.
 //!
-//! The threads of a runtime share one queue of tasks, in which nothing comes first. While hundreds of clients send
-//! commands, a RED would wait there for all of them at each of its steps.
+//! The threads of one runtime share a queue of tasks that has no priorities. If hundreds of clients sent commands to
+//! the same runtime, a RED would wait behind all of them at each of its steps.
 
 use std::future::Future;
 use std::io;
@@ -19,8 +20,10 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    let (_awaited, dropped) = oneshot::channel::<()>();
-    // The runtime of this process waits for blocking work when it shuts down. So the store closes before the exit.
+    // Dropping this future drops the sender. That resolves `dropped`, and so ends the second runtime.
+    let (_drop_guard, dropped) = oneshot::channel::<()>();
+    // Run the second runtime as blocking work, because the main runtime waits for such work when it shuts down. So the
+    // server's tasks release the store, and the store closes, before the process exits.
     let served = world::blocking(move || {
         let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("redlatch-calls").enable_all().build()?;
         Ok::<_, io::Error>(runtime.block_on(async {
@@ -33,7 +36,7 @@ where
     });
     match served.await? {
         Some(ended) => Ok(ended),
-        // Only a dropped future gives up its end of the channel, and nothing polls that future.
+        // Never reached: `None` means that this future was dropped, and then nothing polls it.
         None => std::future::pending().await,
     }
 }

@@ -1,7 +1,7 @@
 //! Limits what unauthenticated peers can use up: handshakes in progress, and connections per source address.
 //!
-//! A new handshake is never rejected. If its source is at its limit, it replaces the oldest handshake of that source.
-//! If the whole table is full, it replaces the oldest handshake of the source with most of them. So a source that
+//! A new handshake is never rejected. If its source is at its limit, it evicts the oldest handshake of that source.
+//! If the whole table is full, it evicts the oldest handshake of the source that has the most. So a source that
 //! floods the listener displaces only its own handshakes.
 
 use std::cmp::Reverse;
@@ -26,6 +26,7 @@ pub(super) struct Pending {
 struct Table {
     /// Number of the next handshake. Lower numbers are older.
     next: u64,
+    /// The handshakes by number. Dropping a sender evicts its handshake.
     handshakes: BTreeMap<u64, oneshot::Sender<()>>,
     sources: BTreeMap<IpAddr, Source>,
 }
@@ -64,10 +65,10 @@ impl Pending {
         let source = source(peer);
         let (evict, evicted) = oneshot::channel();
         let mut table = self.lock();
-        let share = table.sources.get(&source).map(|usage| &usage.handshakes);
-        let oldest_of_source = share
-            .filter(|share| share.len() >= self.handshakes_per_source_max)
-            .and_then(|share| share.first().copied());
+        let source_handshakes = table.sources.get(&source).map(|usage| &usage.handshakes);
+        let oldest_of_source = source_handshakes
+            .filter(|numbers| numbers.len() >= self.handshakes_per_source_max)
+            .and_then(|numbers| numbers.first().copied());
         // Handshakes may take at most a quarter of the file descriptors.
         let is_full = table.handshakes.len() >= self.handshakes_max.min(descriptors::max() / 4);
         let oldest_of_busiest_source = if is_full { table.oldest_of_busiest_source() } else { None };
@@ -87,7 +88,7 @@ impl Pending {
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
-        // No statement that could panic leaves the table inconsistent.
+        // Ignore poisoning, because no panic can leave the table inconsistent.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -102,12 +103,12 @@ fn source(peer: IpAddr) -> IpAddr {
 }
 
 impl Table {
-    /// Returns the oldest handshake of the source with most handshakes. Between equal sources the older handshake
-    /// counts.
+    /// Returns the oldest handshake of the source with most handshakes. If several sources have equally many, returns
+    /// the oldest handshake among them.
     fn oldest_of_busiest_source(&self) -> Option<u64> {
-        let shares = self.sources.values().map(|usage| &usage.handshakes);
-        let oldest = shares.filter_map(|share| Some((share.len(), Reverse(*share.first()?))));
-        oldest.max().map(|(_, Reverse(number))| number)
+        let per_source = self.sources.values().map(|usage| &usage.handshakes);
+        let count_and_oldest = per_source.filter_map(|numbers| Some((numbers.len(), Reverse(*numbers.first()?))));
+        count_and_oldest.max().map(|(_, Reverse(number))| number)
     }
 
     fn forget_if_idle(&mut self, source: IpAddr) {

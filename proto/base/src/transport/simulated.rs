@@ -1,7 +1,7 @@
 //! The transport in a simulation: madsim's gRPC, with the caller's identity in the metadata of each request.
 //!
-//! The admission rule is the real one, but it is checked per request instead of per connection. Certificates, keys and
-//! limits have no effect here. Tests over real sockets cover them.
+//! The rule about which organism and roles may call is the same as in the real transport, but it is checked per request
+//! instead of per connection. Certificates, keys and limits have no effect here. Tests over real sockets cover them.
 //!
 //! The owner of the simulation can [`watch`] arriving calls, and drop some of them. It can also [`delay`]
 //! messages by their size.
@@ -73,8 +73,8 @@ pub fn watch(watcher: impl Fn(Arrival<'_>) -> Fate + 'static) {
     WATCHER.set(Some(Box::new(watcher)));
 }
 
-/// Lets every message of a request in this thread's simulation arrive later, by the time that `delay` returns for its
-/// caller, its callee and the message. Replaces the previous function.
+/// Delays every request message in this thread's simulation. `delay` gets the caller, the callee and the message, and
+/// returns the extra time. Replaces the previous function.
 pub fn delay(delay: impl Fn([&PeerIdentity; 2], &dyn Any) -> Duration + 'static) {
     DELAY.set(Some(Box::new(delay)));
 }
@@ -120,8 +120,9 @@ impl Route {
     }
 }
 
-/// Asks the watcher before each message that has not arrived with the call. After a lost message none
-/// arrives, as on a half-open connection.
+/// Wraps a request stream so that the watcher and the delay apply to each message. After a lost message, no further
+/// message arrives, as on a half-open connection. `has_first` says that the first message arrived together with the
+/// call. That message is exempt, because the call itself was already watched and delayed.
 fn watched(route: Route, messages: BoxMessageStream, has_first: bool) -> BoxMessageStream {
     let state = (route, messages, has_first);
     Box::pin(futures::stream::unfold(state, |(route, mut messages, is_first)| async move {
@@ -134,7 +135,7 @@ fn watched(route: Route, messages: BoxMessageStream, has_first: bool) -> BoxMess
     }))
 }
 
-/// The result of a lost call.
+/// The result of a lost call: an error, after the time in which a real keepalive would fail.
 async fn lost_call<T>() -> Result<T, Status> {
     tokio::time::sleep(KEEPALIVE + KEEPALIVE_DEADLINE).await;
     Err(Status::unavailable("keepalive timed out"))
@@ -393,8 +394,7 @@ impl Dialer {
         self.channel(address, peer)
     }
 
-    /// Like [`Dialer::channel`], only for answers that prove themselves, such as the changes of the roster. A pinned or
-    /// admitted key of `peer` suffices, because this process may have missed the renewal of its admission.
+    /// Same as [`Dialer::channel`], because there are no keys or admissions to check here.
     pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.channel(address, peer)
     }
@@ -461,7 +461,7 @@ impl Interceptor for CallerHeader {
 #[derive(Clone, Default)]
 pub struct CallPermit;
 
-/// Returns what keeps a call counted in the real transport.
+/// Returns an empty permit. In the real transport, a permit keeps a call counted against its caller's limit.
 pub fn call_permit<T>(_: &Request<T>) -> CallPermit {
     CallPermit
 }

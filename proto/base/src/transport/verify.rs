@@ -1,9 +1,13 @@
 //! Checks the peer's certificate during the TLS handshake, at both ends.
 //!
-//! Both ends check the same. rustls checks the chain to the organism's authority, the validity and the signatures. Then
-//! [`crate::certificate`] checks identity, usage, admission and pin of the leaf. Host names have no effect. Each
-//! handshake uses the credentials that are in force at that moment. A key that the journal has admitted needs neither
-//! the authority nor a configured pin. A key that the journal has replaced is refused despite both.
+//! The *leaf* is the peer's own certificate. `Verifier` is rustls's name for this check, and has nothing to do with the
+//! verifiers that vote.
+//!
+//! Both ends make the same checks. rustls checks the chain to the organism's authority, the validity and the
+//! signatures. Then [`crate::certificate`] checks identity, usage, admission and pin of the leaf. Host names have no
+//! effect. Each handshake uses the credentials that are in force at that moment. A key that the journal has admitted
+//! needs neither the authority nor a configured pin. A key that the journal has replaced is refused even if it has
+//! both.
 //!
 //! On the RED line the pinned key suffices if the holder's certificate has expired, or is not valid yet by the clock
 //! here. So an expiry never delays a RED.
@@ -30,8 +34,8 @@ use crate::identity::{PeerIdentity, Role};
 /// The application protocol: HTTP/2 and nothing else.
 const ALPN: &[u8] = b"h2";
 
-/// Returns the TLS configuration of a listener that admits `admission`. For holders of the role `pin_suffices`, the
-/// pinned key suffices if their certificate has expired.
+/// Returns the TLS configuration of a listener that admits `admission`. A peer with the role given in `pin_suffices`
+/// is accepted by its pinned key even if its certificate has expired.
 pub(super) fn server_config(
     credentials: &Credentials,
     admission: Admission,
@@ -79,14 +83,18 @@ struct Verifier {
 }
 
 impl Verifier {
-    /// Checks the leaf. `chain` lets rustls check its chain and validity. An admitted key needs no chain.
+    /// Decides whether to accept the peer's certificate.
+    ///
+    /// `check_chain` lets rustls check the chain to the authority, and the dates. For a key that the journal has
+    /// admitted, only the dates are checked, and neither the chain nor a configured pin. On an unverified line, the
+    /// certificate only has to name the expected peer and allow this usage.
     fn authorise(
         &self,
         material: &Material,
         leaf: &CertificateDer<'_>,
         end: End,
         now: UnixTime,
-        chain: impl FnOnce() -> Result<(), Error>,
+        check_chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let leaf = Leaf::parse(leaf);
         if self.line == Line::Unverified {
@@ -97,26 +105,28 @@ impl Verifier {
             && directory.is_replaced(leaf)
         {
             if leaf.identity.role == Role::Node {
-                // The key may be newer than the known roster.
+                // The node's key may be newer than the roster that this process knows, so ask for newer rosters.
                 directory.note_unknown_node();
             }
             return Err(refusal(NotAuthorised::WrongKey(leaf.identity.short())));
         }
+        // The line for rosters accepts any key with an admission or a pin, even if the admission is out of date.
         let is_known = |it: &Leaf| {
             directory.admitted_until(it).is_some()
                 || (material.pins.knows(&it.identity) && material.pins.check(&it.identity, &it.spki).is_ok())
         };
         let admitted =
             leaf.as_ref().ok().filter(|it| directory.admits(it) || (self.line == Line::Rosters && is_known(it)));
-        let chain = match admitted {
+        let chain_result = match admitted {
             Some(admitted) => check_dates(admitted, now),
-            None => chain(),
+            None => check_chain(),
         };
         let is_admitted = admitted.is_some();
-        if chain.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {
+        if chain_result.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {
             directory.note_unknown_node();
         }
-        let out_of_validity = match chain {
+        // On the RED line, an error about the dates is put aside until the peer's role and key have been checked.
+        let out_of_validity = match chain_result {
             Err(error) if self.pin_suffices.is_some() && is_out_of_validity(&error) => Some(error),
             Err(error) => return Err(as_unknown_issuer(error)),
             Ok(()) => None,
@@ -126,7 +136,7 @@ impl Verifier {
             leaf.check_caller(end, &self.admission).map_err(refusal)?;
             leaf.identity
         } else {
-            // This rejects a holder of a fixed role whose key is not pinned.
+            // This also rejects a node, verifier, sentinel or actuator (a *fixed* role) whose key is not pinned.
             leaf.authorise(end, &self.admission, &material.pins).map_err(refusal)?
         };
         match out_of_validity {
@@ -165,7 +175,8 @@ pub(super) fn is_out_of_validity(error: &Error) -> bool {
     )
 }
 
-/// Two authorities may have the same name. Then a bad signature means that another authority issued the certificate.
+/// Reports a bad signature on a certificate as an unknown issuer. Two authorities may have the same name, and then a
+/// bad signature means that the other authority issued the certificate.
 fn as_unknown_issuer(error: Error) -> Error {
     match error {
         Error::InvalidCertificate(CertificateError::BadSignature) => {

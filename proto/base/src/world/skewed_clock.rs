@@ -50,7 +50,7 @@ pub fn set_clock(process: NodeId, ahead_ms: i64, percent: u32) {
 /// Returns the clock of the calling process, if it was set.
 fn own() -> Option<Clock> {
     CLOCKS.with_borrow(|clocks| {
-        // Ask for the calling process only if some clock is wrong: the question fails outside a task.
+        // `madsim::plugin::node` fails outside a task, so call it only if some process has a wrong clock.
         if clocks.is_empty() {
             return None;
         }
@@ -68,7 +68,7 @@ pub fn monotonic(now: Instant) -> Instant {
     own().map_or(now, |it| it.monotonic(now))
 }
 
-/// Returns the true duration of a wait for `span` by the calling process's clock.
+/// Returns how much true time passes while the calling process's clock advances by `span`.
 pub fn wait(span: Duration) -> Duration {
     own().map_or(span, |it| span.checked_mul(100).map_or(Duration::MAX, |long| long / it.percent))
 }

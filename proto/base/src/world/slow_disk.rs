@@ -32,14 +32,14 @@ pub fn set_disk(process: NodeId, at_most: Duration) {
 /// Waits for as long as the calling process's disk takes.
 pub(super) async fn wait() {
     let at_most = DISKS.with_borrow(|disks| {
-        // Ask for the calling process only if some disk is slow: the question fails outside a task.
-        let any = !disks.is_empty();
-        any.then(|| disks.get(&madsim::plugin::node()).copied()).flatten()
+        // `madsim::plugin::node` fails outside a task, so call it only if some process has a slow disk.
+        let has_slow_disk = !disks.is_empty();
+        has_slow_disk.then(|| disks.get(&madsim::plugin::node()).copied()).flatten()
     });
     let Some(at_most) = at_most else { return };
-    let most = u64::try_from(at_most.as_micros()).unwrap_or(u64::MAX);
-    let drawn = madsim::rand::thread_rng().next_u64() % most.saturating_add(1).max(1);
-    madsim::time::sleep(Duration::from_micros(drawn)).await;
+    let max_micros = u64::try_from(at_most.as_micros()).unwrap_or(u64::MAX);
+    let delay_micros = madsim::rand::thread_rng().next_u64() % max_micros.saturating_add(1).max(1);
+    madsim::time::sleep(Duration::from_micros(delay_micros)).await;
 }
 
 #[cfg(test)]

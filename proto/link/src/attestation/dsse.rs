@@ -4,7 +4,9 @@
 //!   {"payload", "payloadType", "signatures": [{"sig"}, …]} ─▶ PAE(type, payload) ─▶ keys that signed it, each once
 //! ```
 //!
-//! `keyid` is an unsigned hint. It is ignored, and each known key is tried.
+//! PAE, the *pre-authentication encoding*, joins type and payload into the message that is signed.
+//!
+//! The `keyid` beside a signature is an unsigned hint. It is ignored, and each known key is tried.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +21,8 @@ use crate::json;
 /// Most signatures in one envelope.
 const SIGNATURES_MAX: usize = 16;
 
-/// A text may use either alphabet, but not both. Padding is optional. Stray bits are an error.
+/// How base64 is decoded. A text may use the standard or the URL-safe alphabet, but not mix them. Padding is optional.
+/// Leftover bits that are not zero are an error.
 const BASE64: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 
@@ -57,9 +60,9 @@ impl Envelope {
         if written.signatures.len() > SIGNATURES_MAX {
             return Err(format!("more than {SIGNATURES_MAX} signatures"));
         }
-        // Signatures of other schemes have other lengths. They are ignored.
         let signatures = written.signatures.iter().map(|it| decode("sig", &it.sig));
         let signatures: Vec<Vec<u8>> = signatures.collect::<Result<_, _>>()?;
+        // Keep only signatures with the length of Ed25519's. Those of other schemes are ignored.
         let ed25519 = signatures.into_iter().filter_map(|it| it.try_into().ok());
         Ok(Envelope {
             payload: decode("payload", &written.payload)?,

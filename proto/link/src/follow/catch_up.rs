@@ -6,7 +6,7 @@
 //!                                                  └─ it does not ───────▶ refuse
 //! ```
 //!
-//! So a process that the roster gained later can start with the original genesis file.
+//! So a process that joined the roster after the founding can start with the original genesis file.
 
 use std::time::Duration;
 
@@ -22,8 +22,9 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause before the next attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-/// Reads until the follower has caught up with a majority of the nodes. Returns whether `is_named` holds for the roster
-/// in force then. Earlier rosters do not count. Without a majority this function keeps trying.
+/// Reads until the follower has caught up with a majority of the nodes. Then returns whether the roster in force
+/// names this process, which `is_named` decides. Earlier rosters do not count. Without a majority this function keeps
+/// trying.
 pub async fn catch_up_and_check(
     follower: &mut Follower,
     is_named: impl Fn(&RosterV1) -> bool,

@@ -1,6 +1,9 @@
 //! Compares what a follower has read with the statuses of a majority of nodes. Finds out whether a node has left out
 //! leaves (events of the journal), and where to read again.
 //!
+//! A *read point* sums up these statuses: it says how far the reader must get. The *voters* are the nodes that have a
+//! vote. A *turn* is the limited time that one node gets to send its leaves.
+//!
 //! ```text
 //!   fresh statuses of a majority ─▶ ReadPoint ─┬─ more leaves than were read          ─▶ behind: read on
 //!                                              ├─ fewer, after an expired turn        ─▶ invented: read again
@@ -13,8 +16,8 @@
 //! compared here. A node that overstates its progress only makes the reader read again. It cannot make the reader
 //! accept anything.
 //!
-//! A status of another history of the journal is no answer. If it is of a later one, the reader looks for the act that
-//! has begun it.
+//! A status from another history of the journal does not count as an answer. If that history is a later one, the reader
+//! searches for the root's act that began it.
 
 use std::time::Duration;
 
@@ -28,7 +31,8 @@ use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNu
 use super::{Follower, TURN_MIN};
 use crate::nodes::{CallError, Nodes};
 
-/// How long the reader tries to reach a read point. A faulty node may have invented it.
+/// How long the reader tries to reach a read point. There is a limit, because a faulty node may have overstated the
+/// journal's size.
 const READ_POINT_LIFETIME: Duration = Duration::from_secs(10);
 
 /// The highest values in fresh statuses of a majority of the voters. A reader must reach them.
@@ -51,14 +55,16 @@ pub struct ReadPoint {
 }
 
 impl ReadPoint {
-    /// Returns where to read again, if the majority has later governance than `known`: then something was left out.
+    /// Returns the position from which to read again if the majority has later governance than `known`, because then a
+    /// node has left something out. `None` if `known` is up to date.
     pub fn missing_from(&self, known: &InForceV1) -> Option<u64> {
         let key = known.quorum_key.as_ref().map(|it| it.epoch);
         let has_later_change = self.roster_epoch > known.roster.roster_epoch
             || self.constitution_epoch > known.constitution.constitution_epoch
             || self.quorum_key_epoch > key.unwrap_or_default();
         let has_later_epoch = self.autonomy_epoch > known.autonomy_epoch;
-        // Autonomy epochs are applied out of order. A later one may be before the last known change in the journal.
+        // Autonomy epochs are applied independently of the other changes, so they have their own position. The leaf of
+        // a missed epoch may lie before the last known change.
         let from_change = has_later_change.then_some(known.next);
         let from_epoch = has_later_epoch.then_some(known.epoch_next);
         from_change.into_iter().chain(from_epoch).min()
@@ -109,8 +115,9 @@ impl Follower {
         answers.read_point
     }
 
-    /// Returns where reading must pause. A pending read point says nothing about later leaves, so the comparison must
-    /// happen exactly at its end. If the caller does not compare there, the next round reads on.
+    /// Returns the position at which reading must pause: the size of the pending read point, if there is one. That read
+    /// point says nothing about later leaves, so the comparison must happen exactly there. Forgets a read point that is
+    /// reached or too old. So if the caller does not compare during the pause, the next read simply continues.
     pub(super) fn pause_position(&mut self) -> Option<u64> {
         let pending_point = self
             .pending_point
@@ -132,7 +139,8 @@ impl Follower {
             return SyncState::Behind;
         }
         self.pending_point = None;
-        // A node that has used up its turn may have invented the leaves beyond the read point.
+        // A node that has used up its turn may have invented the leaves beyond the read point. So if the reader is past
+        // that point, it reads again from where the turn began.
         let is_past_end = self.position() > point.size;
         if let Some(from) = self.doubted_from.take_if(|_| is_past_end) {
             self.rewind(from);
@@ -149,7 +157,8 @@ impl Follower {
                 SyncState::Incomplete
             }
             None => {
-                // Later leaves may be invented. The reader must not skip the real ones at their positions.
+                // Go back to the read point. Leaves beyond it may be invented, and the reader must not skip the real
+                // leaves at those positions.
                 self.rewind(point.size);
                 self.turn_began = None;
                 self.turn_limit = TURN_MIN;
@@ -186,7 +195,8 @@ async fn ask_voters(nodes: &Nodes, roster: &RosterV1, history: u64, nonce: Diges
                 failure = CallError::Unavailable(text);
             }
             Err(error) => {
-                // A recovery may have replaced the node, and its keys too.
+                // An invalid status also hints at a later history, because a recovery may have replaced the node's
+                // keys.
                 show_later_history |= matches!(error, CallError::Misbehaved { .. });
                 failure = error;
             }
@@ -201,7 +211,8 @@ async fn ask_voters(nodes: &Nodes, roster: &RosterV1, history: u64, nonce: Diges
 fn majority_read_point(statuses: &[StatusV1], roster: &RosterV1) -> ReadPoint {
     let mut times: Vec<u64> = statuses.iter().map(|it| it.state_time).collect();
     times.sort_unstable_by(|a, b| b.cmp(a));
-    // At most this many voters may be faulty. So an honest one has reached the next highest time.
+    // At most `faulty_max` voters are faulty. So skip that many of the highest times: an honest voter has reached the
+    // next.
     let faulty_max = roster.voters().count().saturating_sub(1) / 2;
     let highest = |of: fn(&StatusV1) -> u64| statuses.iter().map(of).max().unwrap_or(0);
     ReadPoint {

@@ -1,4 +1,5 @@
-//! Deferred leaves: the reader has read past them, but they are not proven yet.
+//! The leaves that the journal's reader has *deferred*: it has read past them, but has not proven or applied them yet,
+//! usually because witnesses have not cosigned them. The reader retries these leaves before each read.
 //!
 //! The number of deferred leaves is bounded, but the bound does not stop the reader. Leaves that do not fit are read
 //! again once there is room. A leaf stays deferred until it is proven, or until reading begins again before it.
@@ -27,9 +28,9 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     kept: BTreeMap<u64, Entry>,
-    /// The first leaf that did not fit.
+    /// Position of the first leaf that did not fit into `kept`.
     first_overflow: Option<u64>,
-    /// The first leaf that did not fit and changes the governance in force.
+    /// Position of the first leaf that did not fit into `kept` and changes the governance in force.
     first_change_overflow: Option<u64>,
     /// The last leaf that could not be proven.
     last_failed: Option<u64>,
@@ -44,8 +45,8 @@ impl Deferred {
 
     /// Whether a change before this position is deferred. Then no later change can be applied.
     pub(super) fn blocks(&self, position: u64) -> bool {
-        let changes = |(_, it): (&u64, &Entry)| it.kind == DeferredKind::Change;
-        self.kept.range(..position).any(changes) || self.first_change_overflow.is_some_and(|it| it < position)
+        let is_change = |(_, it): (&u64, &Entry)| it.kind == DeferredKind::Change;
+        self.kept.range(..position).any(is_change) || self.first_change_overflow.is_some_and(|it| it < position)
     }
 
     /// Defers the leaf at this position.
@@ -54,10 +55,11 @@ impl Deferred {
             self.kept.insert(position, Entry { leaf, kind });
             return;
         }
-        let first = |known: Option<u64>| Some(known.map_or(position, |it| it.min(position)));
-        self.first_overflow = first(self.first_overflow);
+        // There is no room, so remember only the position from which to read again.
+        let earliest = |known: Option<u64>| Some(known.map_or(position, |it| it.min(position)));
+        self.first_overflow = earliest(self.first_overflow);
         if kind == DeferredKind::Change {
-            self.first_change_overflow = first(self.first_change_overflow);
+            self.first_change_overflow = earliest(self.first_change_overflow);
         }
     }
 
@@ -76,7 +78,8 @@ impl Deferred {
         self.last_failed = Some(position);
     }
 
-    /// Returns the kept leaves in the order in which they are tried.
+    /// Returns the positions of the kept leaves in the order in which to try them: first those after the last failure,
+    /// and then the rest.
     pub(super) fn retry_order(&self) -> Vec<u64> {
         let after = |it: &&u64| self.last_failed.is_none_or(|last_failed| **it > last_failed);
         let (later, earlier): (Vec<&u64>, Vec<&u64>) = self.kept.keys().partition(after);

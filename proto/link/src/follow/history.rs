@@ -1,5 +1,9 @@
 //! Finds the act of the root that has begun a later history of the journal, and enters that history.
 //!
+//! When the root recovers a lost journal, its act keeps the leaves up to some position, and begins a new *history*
+//! there. The reader starts a *search* for that act when a node shows any sign of a later history. The search proceeds
+//! in short *rounds*, one before each ordinary read.
+//!
 //! ```text
 //!   head, status or leaf of a later history ─▶ read all leaves from the first one on
 //!        ─▶ RootActed with a recovery: does it name the Merkle root of these leaves, and follow from the known root?
@@ -9,8 +13,8 @@
 //! The known nodes may all be lost, and the earlier history cannot prove a leaf of the new one. So only the signature of
 //! the offline root counts, and every node with an address is asked.
 //!
-//! Anyone can show a head of a later history. The search therefore never delays the ordinary reading for long: it
-//! reads a part of the leaves in each round. If no node shows the act, the search pauses.
+//! Any node can falsely claim a later history. So the search must never delay the ordinary reading for long, and each
+//! round reads only a part of the leaves. If no node shows the act, the search pauses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +51,7 @@ pub(super) struct HistorySearch {
 }
 
 impl HistorySearch {
-    /// No search yet. Does not connect.
+    /// Creates the state with no search in progress. Does not connect to any node.
     ///
     /// # Errors
     /// [`TransportError::NotAnAddress`] for an address or name that cannot be dialled.
@@ -68,7 +72,7 @@ impl HistorySearch {
         self.leaves.is_some()
     }
 
-    /// Also asks the nodes that were admitted since.
+    /// Updates the list of nodes to ask, so that it includes the nodes that were admitted in the meantime.
     pub(super) fn follow(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
         if let Ok(search) = HistorySearch::new(dialer, addresses)
             && dialer.directory().roster().is_some_and(|it| it.has_admissions())
@@ -100,8 +104,8 @@ impl Follower {
         }
     }
 
-    /// Continues the search, if one is in progress. Returns the act that has begun a later history. The reader is then in
-    /// that history.
+    /// Runs one round of the search, if a search is in progress. Returns the act that has begun a later history, if
+    /// this round has found and proven it. The reader is then in that history.
     pub(super) async fn find_later_history(&mut self) -> Option<ProvenEvent> {
         let mut leaves = self.search.leaves.take()?;
         let nodes = self.search.nodes.clone();
@@ -123,7 +127,8 @@ impl Follower {
                 Ok(act) => return Some(act),
                 Err(error) => {
                     tracing::info!(%error, "a later history is not proven yet");
-                    // It may not be signed yet, or a still later one has replaced it.
+                    // Keep searching. The nodes may not have signed for the act yet, or a still later history may have
+                    // replaced this one.
                     self.search.leaves = Some(leaves);
                 }
             },
@@ -135,7 +140,7 @@ impl Follower {
         None
     }
 
-    /// Reads from the first leaf on again, from another node. After all nodes the search ends.
+    /// Restarts the search at the first leaf, with another node. Ends the search once all nodes have been asked.
     fn ask_next_node(&mut self) {
         self.search.nodes.prefer_next_node();
         self.search.failures += 1;
@@ -161,7 +166,8 @@ impl Follower {
         };
         let act = match proven {
             Ok(act) => act,
-            // Other nodes may sign the present heads. The nodes keep a receipt under the roster of the act.
+            // The roster may have changed again, so that other nodes sign the present heads. Fetch the *link* instead:
+            // the stored receipt of the act, which the act's own roster has signed.
             Err(_) => {
                 let link = nodes.roster_link(roster_epoch, CALL_DEADLINE).await?;
                 prove_act(&trust, leaf, &link)?
@@ -177,7 +183,8 @@ impl Follower {
     }
 }
 
-/// Reads the next leaves of one node, until one begins a later history than this one.
+/// Reads the next leaves from one node into `leaves`. Stops when a leaf begins a history later than `history`, or when
+/// the node has no more leaves.
 async fn read_leaves(nodes: &Nodes, leaves: &mut KeptLeaves, history: u64) -> Result<Round, CallError> {
     let unavailable = |text: &str| CallError::Unavailable(text.to_owned());
     let mut shown = nodes.journal(leaves.size(), false, CALL_DEADLINE).await?;

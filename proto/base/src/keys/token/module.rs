@@ -1,4 +1,5 @@
-//! The calls into a PKCS #11 module, the library of a token's maker. Each of them may block for ever.
+//! The calls into a PKCS #11 module, the library of a token's maker. Each call may block for ever, so `token.rs` makes
+//! them only on the module's own thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ const ED25519: [u8; 5] = [0x06, 0x03, 0x2b, 0x65, 0x70];
 /// By these attributes a token says that it has generated a key itself, and has never been able to give it out.
 const GUARANTEES: [Attribute; 3] =
     [Attribute::Local(true), Attribute::AlwaysSensitive(true), Attribute::NeverExtractable(true)];
-/// No record and no head begins with these bytes.
+/// The message that is signed to test a key. No record and no head begins with these bytes, so the signature cannot be
+/// misused.
 pub(super) const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
 /// The systemd credential that replaces the URI's `pin-source`.
 const PIN_CREDENTIAL: &str = "token.pin";
@@ -63,7 +65,8 @@ pub(super) enum TokenFault {
     Module(#[from] Error),
 }
 
-/// Names call and code. The library's own text is a paragraph of the standard.
+/// Describes an error by the failed function and its error code. The text that the crate cryptoki gives would be a
+/// whole paragraph of the standard.
 fn describe(error: &Error) -> String {
     match error {
         Error::Pkcs11(code, function) => format!("C_{function:?} has failed with {code:?}"),
@@ -74,10 +77,11 @@ fn describe(error: &Error) -> String {
 /// A module, with a session for each key in use.
 pub(super) struct Module {
     path: PathBuf,
-    /// Never unloaded, because it may have started threads.
+    /// The library, loaded on first use. It is never unloaded, because it may have started threads.
     library: Option<Pkcs11>,
     keys: BTreeMap<Digest, (Session, ObjectHandle)>,
-    /// A token locks itself after a few wrong PINs, so this process tries each PIN once.
+    /// A digest of token and PIN for each failed login. A token locks itself after a few wrong PINs, so this process
+    /// never tries a refused PIN again.
     refused_pins: BTreeSet<Digest>,
 }
 
@@ -90,16 +94,17 @@ impl Module {
     pub(super) fn generate(&mut self, token: &TokenUri, id: Digest, label: &str) -> Result<PublicKey, TokenFault> {
         use Attribute as A;
         let session = self.log_in(token, Pkcs11::open_rw_session)?;
-        let both = [A::Token(true), A::Id(id.0.to_vec()), A::Label(label.into())];
+        let common = [A::Token(true), A::Id(id.0.to_vec()), A::Label(label.into())];
         let public = [A::Private(false), A::Verify(true), A::EcParams(ED25519.into())];
         let private = [A::Private(true), A::Sign(true), A::Derive(false), A::Sensitive(true), A::Extractable(false)];
-        let public = [&both[..], &public].concat();
-        let private = [&both[..], &private].concat();
-        let generated = session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public, &private);
+        let public_template = [&common[..], &public].concat();
+        let private_template = [&common[..], &private].concat();
+        let generated =
+            session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public_template, &private_template);
         let (public, private) = generated.map_err(generation_fault)?;
         let public_key = kept_or_deleted(try_new_key(&session, public, private), id, || {
             session.destroy_object(private)?;
-            // Some tokens delete both halves at once.
+            // Ignore an error, because some tokens delete the public key together with the private key.
             let _ = session.destroy_object(public);
             Ok(())
         })?;
@@ -123,7 +128,7 @@ impl Module {
     pub(super) fn reset(&mut self) {
         self.keys.clear();
         if let Some(library) = self.library.clone() {
-            // The next call reports a lasting fault.
+            // Ignore an error. If the fault lasts, the next call reports it.
             let _ = library.finalize();
         }
     }
@@ -156,6 +161,7 @@ impl Module {
         let (slot, info) = find_token(&library, &token.selector)?;
         let pin = match &token.pin_file {
             Some(path) => Some(read_pin(path)?),
+            // The token reads the PIN itself, for example from its own keypad.
             None if info.protected_authentication_path() => None,
             None => return Err(TokenFault::NoPin),
         };
@@ -192,7 +198,8 @@ impl Module {
     }
 }
 
-/// A faulty signature can reveal the key, so it never leaves this function.
+/// Signs with the token, and returns the signature only if it is valid. A faulty signature can reveal the private key,
+/// so it must never leave this function.
 fn sign_verified(
     session: &Session,
     private: ObjectHandle,
@@ -213,13 +220,13 @@ fn generation_fault(error: Error) -> TokenFault {
     }
 }
 
-/// Takes what a token reports about a new private key.
+/// Checks that the attributes that a token reports for a new private key include all `GUARANTEES`.
 fn check_guarantees(reported: &[Attribute]) -> Result<(), TokenFault> {
     let missing = GUARANTEES.into_iter().find(|it| !reported.contains(it));
     missing.map_or(Ok(()), |it| Err(TokenFault::Exportable(it.attribute_type())))
 }
 
-/// The public key of a new pair, if the token protects the private key and signs with it.
+/// Tests a new key pair: the token must protect the private key, and sign with it. Returns the public key.
 fn try_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -> Result<PublicKey, TokenFault> {
     check_guarantees(&session.get_attributes(private, &GUARANTEES.map(|it| it.attribute_type()))?)?;
     let public_key = match session.get_attributes(public, &[AttributeType::EcPoint])?.as_slice() {
@@ -231,7 +238,8 @@ fn try_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -
     Ok(public_key)
 }
 
-/// Calls `delete` if the new key has failed its trial.
+/// Returns `tried`, the result of testing a new key, and calls `delete` if the test has failed. If the deletion fails
+/// too, the error says that the key is still in the token.
 fn kept_or_deleted(
     tried: Result<PublicKey, TokenFault>,
     id: Digest,
