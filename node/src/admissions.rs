@@ -1,5 +1,8 @@
-//! Puts admissions into effect: this node accepts the admitted keys, and its leader makes the steps
-//! of a joining that persons have decided.
+//! Two background tasks that put admissions into effect.
+//!
+//! On every node, `follow` tells the TLS transport which keys the journal has admitted. On the leader,
+//! `complete_joinings` finishes each *joining*: the entry of a new node, which persons have decided. A joining takes up
+//! to two *steps*, each with a new roster. The new node gets its vote, and the node that it replaces is removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,15 +20,18 @@ use redlatch_types::{AutonomyEpoch, Canonical, NodeId, RosterEpoch};
 
 use crate::context::NodeContext;
 
-/// How often the leader looks for a step.
+/// How often the leader checks whether a step of a joining is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time limit for one step.
 const STEP_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Every change of a subject raises the first epoch, and every change of a seat the second one.
+/// Identifies one version of the admissions. Every change of a subject raises the autonomy epoch, and every change of a
+/// seat raises the roster epoch. `None` if no version is known.
 type Epochs = Option<(AutonomyEpoch, RosterEpoch)>;
 
-/// Passes the admissions of the applied state to the transport, unless they are those of `known`.
+/// Passes the admissions of the applied state to the transport, and returns their epochs.
+///
+/// `known` is the result of the previous call. If the epochs have not changed since, nothing is passed.
 pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epochs {
     context.raft.read(|state| {
         let governance = state.authority.governance.as_ref()?;
@@ -75,7 +81,8 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
         let Some((_, next)) = pending.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
             continue;
         };
-        // Readers follow a roster only with the witnesses. They must know this one before the next.
+        // Readers accept a roster only after the witnesses have cosigned it. So propose the next roster only once the
+        // witnessed head includes the current roster.
         let witnessed = context.raft.witnessed();
         if witnessed.is_some_and(|head| head.size >= pending_since_size) {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
@@ -85,7 +92,8 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     }
 }
 
-/// The roster after the next step of each joining node. Empty while a stop would refuse the step.
+/// Returns each joining node with the roster after its next step. Empty during a stop, because the journal would refuse
+/// the step.
 fn pending_steps(authority: &Authority) -> Vec<(NodeId, RosterV1)> {
     let governance = authority.governance.as_ref();
     let Some(governance) = governance.filter(|_| authority.grounds.is_empty()) else {

@@ -9,7 +9,7 @@ use redlatch_raft::read_point::ReadPointError;
 use redlatch_types::NodeId;
 use tonic::Status;
 
-/// The status of a proposal without an outcome. `name` returns the leader's name.
+/// The gRPC status for a proposal that has returned no outcome. `name` looks up the leader's name by its id.
 pub(crate) fn proposal_status(error: ProposeError, name: impl FnOnce(NodeId) -> Option<String>) -> Status {
     match error {
         ProposeError::NotLeader { leader } => NoAnswer::not_leader(leader.and_then(name).as_deref()),
@@ -30,7 +30,7 @@ pub(crate) fn read_point_status(error: ReadPointError) -> Status {
     NoAnswer::Unavailable.status(error.to_string())
 }
 
-/// The status of a missing receipt.
+/// The gRPC status for a receipt that this node cannot provide yet, or cannot read.
 pub(crate) fn receipt_status(error: &ReceiptWait) -> Status {
     match error {
         ReceiptWait::NotYet | ReceiptWait::WitnessesMissing => NoAnswer::NotYet.status(error.to_string()),

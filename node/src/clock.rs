@@ -1,8 +1,8 @@
 //! Compares this node's clock with state time, the journal's own clock. Ticks, which are journal
 //! commands, move state time. Between ticks it stands still, so the node compares only at a tick.
 //!
-//! If the clock is more than 2 s off at a tick, the node cosigns no new commits until a tick within
-//! the limit. If the clock stays off for 10 s, the node reports `clock_unfit`.
+//! If the clock is more than 2 s off at a tick, it is *unfit*: the node cosigns no new commits until the
+//! clock is within that limit at a later tick. If the clock stays unfit for 10 s, the node reports `clock_unfit`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -25,14 +25,14 @@ struct LastComparison {
     tick: TickNumber,
     /// Own clock minus state time at that tick.
     skew_ms: i64,
-    /// Since when every tick was outside the limit.
+    /// Since when the clock has been outside the limit at every tick. `None` while the clock is fit.
     unfit_since: Option<Monotonic>,
     /// Whether the clock has been outside the limit for too long.
     reported: bool,
 }
 
 impl ClockFitness {
-    /// A clock without any comparison counts as fit. `last_tick` is the last tick that was applied
+    /// The clock counts as fit until the first comparison. `last_tick` is the last tick that was applied
     /// before this start. It is not compared, because its age is unknown.
     pub fn new(clock: WallClock, last_tick: TickNumber) -> ClockFitness {
         let last = LastComparison { tick: last_tick, ..LastComparison::default() };
@@ -68,7 +68,7 @@ impl ClockFitness {
         last.reported = at.since(since) >= Duration::from_millis(CLOCK_UNFIT_AFTER_MS);
     }
 
-    /// Whether the last tick was within the limit.
+    /// Whether the clock was within the limit at the last tick.
     pub fn is_fit(&self) -> bool {
         self.lock().unfit_since.is_none()
     }

@@ -24,8 +24,8 @@ use crate::presence::{LastCalls, Presence};
 use crate::reports::Reports;
 use crate::service::{StateDigestCache, StepErrors, StepTimers};
 
-/// Most client commands whose signatures are checked at once. More would not be faster, and every
-/// one that is ready to run delays a RED.
+/// Most client commands whose signatures are checked at once. More would not be faster, and each check that waits for a
+/// processor delays a RED.
 pub(crate) const CLIENT_CHECKS_MAX: usize = 8;
 
 /// The shared state of one node.
@@ -34,13 +34,13 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) raft: RaftNode<E>,
     /// The node's certificate and private key.
     pub(crate) credentials: Credentials,
-    /// Signs statuses.
+    /// The key with which this node signs statuses.
     pub(crate) record_key: Arc<SigningKey>,
     /// REDs (signed stops) that the journal has not latched yet.
     pub(crate) pending_reds: Arc<PendingReds>,
     /// The comparison of this node's clock with state time.
     pub(crate) clock: Arc<ClockFitness>,
-    /// Permits to check the signatures of a client command.
+    /// Limits how many client commands have their signatures checked at the same time.
     pub(crate) client_checks: Semaphore,
     pub(crate) precedence: Precedence,
     /// Metrics for operators.
@@ -49,7 +49,7 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) disk: DiskMonitor,
     /// The roster of the genesis. It names the nodes until the genesis is applied.
     pub(crate) genesis_roster: RosterV1,
-    /// What the coordinator remembers of each decision, for people.
+    /// The progress of each decision, which the coordinator keeps only to show it to people.
     pub(crate) progress: Progress,
     /// Approvals and receipts that callers have sent for decisions.
     pub(crate) support: Mutex<Support>,
@@ -58,9 +58,9 @@ pub(crate) struct NodeContext<E: Engine> {
     /// Which agents have called recently.
     pub(crate) presence: Mutex<Presence>,
     pub(crate) last_calls: LastCalls,
-    /// The gates that carry landing requests.
+    /// The last call of each git gate that advances landing requests in the queue.
     pub(crate) carriers: LastCalls,
-    /// Why their last tries have failed.
+    /// The errors that these git gates have reported for the steps of landing requests.
     pub(crate) step_errors: StepErrors,
     pub(crate) step_timers: StepTimers,
     /// What subjects have reported about themselves.
@@ -99,7 +99,8 @@ impl<E: Engine> NodeContext<E> {
 }
 
 impl<E: Engine> NodeContext<E> {
-    /// Compares the build of this node with the roster, and those of the verifiers while it leads.
+    /// Returns the running builds that the roster does not list. Checks this node's build and, while this node leads,
+    /// also the builds of the verifiers.
     pub(crate) fn unlisted_builds(&self, own_id: NodeId) -> Vec<v1::UnlistedBuild> {
         let parties = self.parties.get().filter(|_| self.raft.leads());
         let verifiers = parties.map(|it| it.builds()).unwrap_or_default();

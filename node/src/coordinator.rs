@@ -1,5 +1,5 @@
-//! The leader's coordinator. It proposes the next command for every live intent: a request for one
-//! action, which is frozen, then decided, then committed.
+//! The coordinator, a background task that works while this node leads. It proposes the next command for every *live*
+//! intent, that is, every intent that has not ended. An intent is first frozen (stored), then decided, then committed.
 //!
 //! ```text
 //!   stage of the intent               next command
@@ -15,8 +15,8 @@
 //! each step needs a journal entry of its own. It keeps nothing else, so a new leader continues from
 //! the applied state. Repeated commands have no effect, so an old leader can do no harm. The
 //! coordinator needs no trust, because verifiers and journal check everything that it sends. While
-//! persons decide, it also asks the verifiers for their advice. Its memory ([`Progress`]) is for
-//! people only, and is deleted when this node stops leading.
+//! persons decide, it also asks the verifiers for their advice. What it records in [`Progress`] is
+//! only shown to people, and is deleted when this node stops leading.
 
 mod advice;
 mod approvals;
@@ -59,10 +59,10 @@ pub(crate) use support::Support;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time limit for one step.
 const STEP_DEADLINE: Duration = Duration::from_secs(10);
-/// Pause before a step is repeated that was refused or has no outcome.
+/// Pause before a step is retried after a refusal, or after an attempt without an outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// Most decisions in progress in each of two lanes: ballots on day-to-day work, which can take
-/// minutes, and all others. An intent that is already decided does not wait for a place.
+/// Most decisions in progress in each of two *lanes*. One lane is for ballots on day-to-day work, which can take
+/// minutes, and the other is for all other steps. The steps of a decided intent start even if their lane is full.
 const RUNNING_STEPS_MAX: usize = 32;
 /// Most commands that one task proposes after a decision: PREPARE, COMMIT, Activate, and one of them
 /// again if it came too early.
@@ -84,7 +84,7 @@ enum Due {
 }
 
 impl Due {
-    /// Whether this step ends with the decision.
+    /// Whether this is the step that decides the intent.
     fn decides(self) -> bool {
         matches!(self, Due::Ballot | Due::Approvals(_))
     }
@@ -103,8 +103,8 @@ struct Running {
 /// The steps that wait for their next try, and since when.
 type PausedSteps = BTreeMap<IntentDigest, (Due, Monotonic)>;
 
-/// Wakes the coordinator when it is dropped, which is at the end of a step. So the next step does
-/// not wait for [`POLL_INTERVAL`].
+/// A guard that is dropped at the end of a step. It marks the step as ended and wakes the coordinator, so the next step
+/// does not wait for [`POLL_INTERVAL`].
 struct EndSignal {
     ended: Arc<AtomicBool>,
     wake: Arc<Notify>,
@@ -134,6 +134,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
             let due_hints = context.raft.read(|state| hints.take_due(&state.authority, &parties.packed()));
             due_hints.iter().for_each(|hint| parties.prefetch(hint));
         } else if !running.is_empty() || !paused.is_empty() || !advice.is_empty() {
+            // This node has stopped leading, so drop all work.
             advice.stop();
             running.values().for_each(|it| it.task.abort());
             running.clear();
@@ -141,16 +142,16 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
             context.progress.forget();
             context.support().forget();
         }
-        // Without a change, check the state again after this interval. `changed` fails only while
-        // the node stops, and then this task is aborted.
-        let news = async {
+        // Wait for the next applied entry or the end of a step, but at most for `POLL_INTERVAL`. `changed` fails only
+        // while the node stops, and then this task is aborted.
+        let wakeup = async {
             tokio::select! {
                 biased;
                 _ = applied_positions.changed() => {}
                 () = wake.notified() => {}
             }
         };
-        let _ = world::timeout(world::poll_pause(POLL_INTERVAL), news).await;
+        let _ = world::timeout(world::poll_pause(POLL_INTERVAL), wakeup).await;
     }
 }
 
@@ -226,14 +227,14 @@ fn start_due_steps<E: Engine>(
                 }
                 Due::Prepare | Due::Commit | Due::Activate => {}
             }
-            // Without a decision, no step follows.
+            // This does nothing if the intent is still undecided.
             propose_next_steps(&context, digest).await;
         });
         running.insert(digest, Running { due, is_slow, task, ended });
     }
 }
 
-/// Pauses the steps that have ended although the state still needs them. A pause ends early when
+/// Pauses each step whose task has ended while the step is still due. The pause lasts for `RETRY_PAUSE`, or until
 /// another step of the intent is due.
 fn update_pauses(paused: &mut PausedSteps, ended: BTreeMap<IntentDigest, Due>, due: &BTreeMap<IntentDigest, Due>) {
     let ended = ended.into_iter();
@@ -248,9 +249,10 @@ fn update_pauses(paused: &mut PausedSteps, ended: BTreeMap<IntentDigest, Due>, d
 /// time.
 fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> {
     let now = authority.clock.state_time;
-    // A refused build still changes the organism. Otherwise persons could neither reset a stop nor list a build.
-    let is_refused = builds::refuses_node(authority, build_id());
-    let live = authority.unfinished_intents().filter(|(_, it)| !(is_refused && it.intent.action.is_external()));
+    // If the boot policy refuses this node's build, skip external actions, but still advance changes of the organism.
+    // Otherwise persons could neither reset a stop nor add the build to the roster.
+    let is_build_refused = builds::refuses_node(authority, build_id());
+    let live = authority.unfinished_intents().filter(|(_, it)| !(is_build_refused && it.intent.action.is_external()));
     live.filter_map(|(digest, it)| {
         let due = match &it.stage {
             IntentStage::Frozen if it.intent.expires_at <= now => None,
@@ -283,6 +285,7 @@ fn decision_step(
     let variant = intent.required_authority_variant;
     let enough = match variant {
         AuthorityVariant::AgentQuorum => return Some(Due::Ballot),
+        // A review only collects approvals, and is never decided.
         AuthorityVariant::Human if intent.is_review() => false,
         AuthorityVariant::Human => support.approvers(authority, digest) as u64 >= authority.approvals_needed(*digest),
         AuthorityVariant::Policy => !support.receipts(digest).is_empty(),
@@ -290,7 +293,8 @@ fn decision_step(
     enough.then_some(Due::Approvals(variant))
 }
 
-/// COMMIT, or the activation of a change of the organism once it is due.
+/// The next step after PREPARE: COMMIT, and then the activation if the intent changes the organism. `None` if neither
+/// is due.
 fn transaction_step(authority: &Authority, id: &TransactionId, intent: &SovereignActionIntentV1) -> Option<Due> {
     match &authority.transactions.get(id)?.stage {
         TransactionStage::Prepared => Some(Due::Commit),
@@ -307,8 +311,8 @@ fn transaction_step(authority: &Authority, id: &TransactionId, intent: &Sovereig
 }
 
 /// Whether the journal would refuse an activation, for example because of a stop. The coordinator
-/// then does not propose it. `too_early` does not count: the COMMIT was in the last entry, and the
-/// next entry can activate.
+/// then does not propose it. The refusal `too_early` is ignored: it only means that the COMMIT was in the
+/// last entry, so the next entry can activate.
 fn is_blocked(authority: &Authority, id: &TransactionId) -> bool {
     let reply = decide(authority, &Command::Activate(*id)).reply;
     !matches!(reply, Ok(_) | Err(Refusal::TooEarly))

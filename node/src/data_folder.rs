@@ -1,4 +1,6 @@
-//! The data folder of a node belongs to one organism. A file in it names the organism.
+//! Keeps a node from starting with the data folder of another organism.
+//!
+//! The first start writes the organism's id into a file in the folder. Later starts compare that id with their own.
 
 use std::path::Path;
 
@@ -11,7 +13,7 @@ use crate::start::StartFailure;
 /// File in the data folder that names its organism.
 const ORGANISM_FILE: &str = "organism";
 
-/// Assigns a new data folder to this organism.
+/// Creates the data folder if it is missing, and marks it as this organism's, unless it is marked already.
 ///
 /// # Errors
 /// [`StartFailure::SecondGenesis`] if the folder belongs to another organism. [`SetupFailure::File`]
@@ -28,7 +30,7 @@ pub fn claim(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     }
 }
 
-/// Refuses a data folder that belongs to another organism. A new folder belongs to none.
+/// Refuses a data folder that belongs to another organism. Accepts a folder that is not marked yet.
 pub fn check(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     let found = file::read_if_exists(&data.join(ORGANISM_FILE));
     let Some(found) = found.map_err(unusable)? else {

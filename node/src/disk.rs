@@ -5,8 +5,8 @@
 //!     everything                note         only stops
 //! ```
 //!
-//! The node starts to work again by itself once there is space. If the volume is full anyway, the
-//! store stops the process.
+//! Above the alarm level, the node shows operators a note. Above the limit, it accepts only stops and commands that
+//! finish work, until there is space again. If the volume fills up completely, the store ends the process.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl DiskSpace {
         self.used > 0 && self.used >= self.limit
     }
 
-    /// The used part of the limit.
+    /// How many percent of the limit are used.
     fn percent(self) -> u64 {
         self.used.saturating_mul(100) / self.limit.max(1)
     }
@@ -82,7 +82,7 @@ impl DiskMonitor {
         space.is_full().then(why)
     }
 
-    /// What operators must do soon. `None` if there is enough space, or if the disk is full.
+    /// The warning that the disk is nearly full. `None` if there is enough space, or if the disk is already full.
     pub(crate) fn warning(&self) -> Option<String> {
         let space = self.space();
         let is_due = space.used > 0 && space.percent() >= self.limits.alarm_percent;
@@ -91,12 +91,12 @@ impl DiskMonitor {
 
     fn record_usage(&self, usage: Usage) {
         let space = DiskSpace::of(usage, self.limits);
-        let mut known = self.space.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.is_full() != space.is_full() {
+        let mut previous = self.space.lock().unwrap_or_else(PoisonError::into_inner);
+        if previous.is_full() != space.is_full() {
             let DiskSpace { used, limit } = space;
             tracing::warn!(used, limit, full = space.is_full(), "space for the store");
         }
-        *known = space;
+        *previous = space;
     }
 }
 
@@ -123,7 +123,7 @@ fn is_always_accepted(kind: CommandKind) -> bool {
 
 /// Begins to watch the disk of a node.
 pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Running) {
-    // The simulated world has no volumes.
+    // In the simulator the store has no volume, so there is nothing to watch.
     if measure(context) {
         running.spawn(watch(Arc::clone(context)));
     }

@@ -1,10 +1,11 @@
-//! Shares the open jobs among the runners that ask for work.
+//! Assigns the open jobs to the runners that poll the leader for work.
 //!
-//! Only the leader's memory knows who runs what. A job is free again when its runner is silent for [`LEASE`]. A new
-//! leader learns the running jobs from the next calls. Two runners may then run one job, and the first result counts.
+//! The assignments are only in the leader's memory. A job is free again when its runner has been silent for [`LEASE`].
+//! A new leader learns the running jobs from the runners' next calls. Two runners may then run the same job, and the
+//! first result counts.
 //!
-//! Workers and reviewers ask in the same way, and each call is a heartbeat. The leader tells a fallback to take over
-//! from a silent worker.
+//! Workers and reviewers poll in the same way. Their jobs are called *duties*, and each of their calls is a heartbeat.
+//! If a worker falls silent, the leader tells a *fallback*, another worker that the run lists, to take over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,35 +50,37 @@ struct Runner {
 /// The runners that have asked for work recently.
 #[derive(Debug, Default)]
 pub(crate) struct Dispatch {
-    /// By instance.
+    /// By the runner's name and the random id of its process.
     runners: BTreeMap<(SubjectId, Digest), Runner>,
-    /// Number of the last job that each subject has got. The subject with the lowest one is next, so no subject can
-    /// keep the runners from the others.
+    /// Assignments are numbered, and this has the number of the last assignment of each subject's jobs. The subject
+    /// with the lowest number is served next, so one subject with many jobs cannot starve the others.
     turns: BTreeMap<SubjectId, u64>,
     last_turn: u64,
     /// When each worker or reviewer has called last.
     heartbeats: BTreeMap<SubjectId, Monotonic>,
-    /// Since when heartbeats arrive without a gap. Before that, another node may have got them.
+    /// Since when this node has received heartbeats without a gap. Before that time, another node may have been the
+    /// leader, so a missing heartbeat proves nothing.
     listens_since: Option<Monotonic>,
 }
 
-/// The id under which runners know one try of a check.
+/// The id under which runners know one *try* of a check, that is, one request to run it.
 pub(crate) fn try_id(job: &CheckJob) -> Digest {
     Digest::of_parts(&[&job.request.job_id().0, &job.request_id.0.0])
 }
 
-/// The jobs that this runner may run now. A stop takes the jobs in its scope away.
+/// The jobs that this runner may run now. Jobs that a stop covers are left out.
 pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec<OpenJob> {
     let checks = authority.checks.values().filter_map(|job| {
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
-        let is_free = |subject| {
+        let is_unstopped = |subject| {
             authority.stop_of(Act::Check(repository, subject)).is_none()
                 && job.mission.is_none_or(|it| authority.stop_of(Act::Run(it, repository, subject)).is_none())
         };
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
+        // In the landing queue, the git gate has sent the request on behalf of the requester.
         let sender = job.queued.as_ref().map_or(&job.requester, |(gate, _)| gate);
-        (may_run && is_free(&job.requester) && is_free(&runner.subject_id)).then(|| OpenJob {
+        (may_run && is_unstopped(&job.requester) && is_unstopped(&runner.subject_id)).then(|| OpenJob {
             id: try_id(job),
             kind: Kind::Check(IndexKey::Origin(sender.clone(), job.request_id).to_bytes()),
             subject: job.requester.clone(),
@@ -103,7 +106,7 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
     checks.chain(missions).collect()
 }
 
-/// The measurements, verdicts and gates of releases that this runner or reviewer may do now.
+/// The evidence jobs that this runner or reviewer may do now, such as measurements, verdicts and release gates.
 pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
     authority.evidence_jobs(subject).into_iter().map(|job| OpenJob {
         id: job.id(&subject.subject_id),
@@ -114,7 +117,7 @@ pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentityV1) -
 }
 
 impl Dispatch {
-    /// Takes the heartbeat of a worker or reviewer, and returns its jobs.
+    /// Records the heartbeat of a worker or reviewer, and returns its jobs. During a stop, only cleanups remain.
     pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
         self.take_heartbeat(name, now);
         let duties = authority
@@ -146,28 +149,34 @@ impl Dispatch {
         self.heartbeats.insert(name.clone(), now);
     }
 
+    /// Whether a worker has sent no heartbeat for `SILENCE_MAX`, although this node has listened for that long.
     fn is_silent(&self, worker: &SubjectId, now: Monotonic) -> bool {
         let is_long_ago = |at: Monotonic| now.since(at) >= SILENCE_MAX;
         self.listens_since.is_none_or(is_long_ago) && self.heartbeats.get(worker).copied().is_none_or(is_long_ago)
     }
 
-    /// The duty of the first fallback that answers, if the mission waits for a silent worker.
+    /// Returns the duty to take over, if the mission waits for a silent worker, and `name` is the first of its
+    /// fallbacks that is neither stopped nor silent.
     fn takeover(&self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Option<Duty> {
         let mission = authority.mission(authority.mission_in_slot()?)?;
         let duty = authority.duties(&mission.agent).into_iter().find(|it| it.kind.is_transferable())?;
         let run = mission.work.run.as_ref()?;
-        let is_free = |worker| {
+        let is_unstopped = |worker| {
             let act = Act::Run(duty.mission, &run.terms.branch.repository, worker);
             authority.stop_of(act).is_none()
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);
-        let is_next = fallbacks.find(|it| is_free(*it) && !self.is_silent(it, now)) == Some(name);
+        let is_next = fallbacks.find(|it| is_unstopped(*it) && !self.is_silent(it, now)) == Some(name);
         (is_next && self.is_silent(&mission.agent, now)).then_some(Duty { kind: DutyKind::TakeOver, ..duty })
     }
 
-    /// The workers and reviewers that ask for work. Only the parties of `run` keep their log about it.
+    /// Lists the workers and reviewers that ask for work, each with its announcement.
+    ///
+    /// An announcement can include the log of a program. The log is passed on only if it is about `run`, and comes from
+    /// that run's worker or one of its reviewers.
     pub(crate) fn crew(&self, run: Option<&Run>) -> Vec<v1::CrewMember> {
-        // After a restart, the earlier process counts as alive for a while. The later announcement replaces its one.
+        // After a restart, the earlier process still counts as alive for a while. Sort by time, so that the map keeps
+        // the latest announcement for each name.
         let mut alive = Vec::from_iter(self.alive());
         alive.sort_by_key(|it| it.heard_at);
         let announced: BTreeMap<_, _> =
@@ -183,7 +192,8 @@ impl Dispatch {
         announced.into_iter().map(member).collect()
     }
 
-    /// Answers a runner. `open` are the jobs that it may run.
+    /// Answers a runner's call for work: says which of its jobs have ended, and assigns a new job if it has room.
+    /// `open` lists the jobs that this runner may run.
     pub(crate) fn answer(
         &mut self,
         name: &SubjectId,
@@ -208,7 +218,7 @@ impl Dispatch {
         };
         let mut in_setup = request.in_setup;
         if let Some(job) = next {
-            // A job begins with its setup, if it has one.
+            // Until the runner's next call, assume that the new job is in its setup, if it has one.
             in_setup.push(job.id.0.to_vec());
             self.last_turn += 1;
             self.turns.insert(job.subject.clone(), self.last_turn);
@@ -238,7 +248,7 @@ impl Dispatch {
         Some((&runner.name, has_job(&runner.in_setup)))
     }
 
-    /// The runners that have not skipped a job.
+    /// The live runners that have not skipped this job.
     pub(crate) fn willing(&self, job: &Digest) -> Vec<&SubjectId> {
         let willing = self.alive().filter(|it| it.skipped.iter().all(|id| id[..] != job.0));
         willing.map(|it| &it.name).collect()

@@ -1,5 +1,5 @@
-//! Background tasks that move work forward: pending REDs, time, and transactions that can
-//! no longer commit. A RED is a signed stop. It is pending until the journal has latched it.
+//! The *drivers*: background tasks that latch pending REDs, advance state time, and abort transactions that can no
+//! longer commit. A RED is a signed stop. It is *pending* until the journal has latched it.
 //!
 //! ```text
 //!   withhold_cosignatures     every node   withholds cosignatures while a RED is pending or the clock is off
@@ -13,7 +13,7 @@
 //!
 //! A *tick* is a journal command that moves state time forward. Each task reads from the applied
 //! state what to do, and a repeated command has no effect. So an old and a new leader may both
-//! propose it.
+//! propose the same command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,8 +116,8 @@ async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
             tracing::info!(latched = proposed.is_ok(), "proposed the pending REDs");
             world::sleep(RED_RETRY_PAUSE).await;
         } else {
-            // Usually the leader has received the REDs as well, and there is nothing left to
-            // forward.
+            // Wait before forwarding. Usually the leader has received the REDs as well and latches them meanwhile, so
+            // that nothing is left to forward.
             let waited = world::timeout(RED_RETRY_PAUSE, wait_until_leader(&context)).await;
             if waited.is_err()
                 && let Some(command) = context.pending_reds.command()
@@ -146,9 +146,9 @@ async fn depose_faulty_leader<E: Engine>(context: Arc<NodeContext<E>>) {
     context.raft.watch_leader(unlatched).await;
 }
 
-/// Keeps the REDs that peers forward. Peers also forward a tick if the leader proposes none, and
-/// this node then proposes one. Peers need no trust: a RED needs the sentinel's signature, and a
-/// tick needs those of a majority.
+/// Keeps the REDs that peers forward. A peer also forwards a tick if the leader has not proposed a due
+/// tick, and this node then proposes a tick. Peers need not be trusted: a RED needs the sentinel's signature, and a
+/// tick needs the signatures of a majority.
 async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
     loop {
         let command = context.raft.forwarded_reds().await;
@@ -156,7 +156,8 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted:
             Ok(Command::LatchRed(segment)) => {
                 context.raft.read(|state| context.pending_reds.hold(&segment, &state.authority))
             }
-            // The peer's readings can be as old as the last tick, so the leader collects its own.
+            // The clock readings in the peer's tick can be as old as the last tick. So drop that tick, and let
+            // `request_ticks` get a new one with fresh readings.
             Ok(Command::Tick(..)) if context.raft.read(|state| ticks_on_demand(&state.authority)) => {
                 tick_wanted.notify_one();
             }
@@ -185,27 +186,28 @@ fn is_tick_overdue(behind: Duration, queues: QueueLengths) -> bool {
     behind >= TICK_IDLE_MAX && queues.safety == 0
 }
 
-/// Ticks without a client's command, if this node or a peer needs a tick.
+/// While this node leads, causes a tick when no client sends a command, if this node or a peer needs a tick.
 async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc<Notify>) {
     let mut last_tick = None;
     let mut changed_at = Monotonic::now();
     let mut is_wanted = false;
     loop {
         let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
-        // State time can stand still despite ticks, for example after the clocks were set back.
+        // Watch the tick's number rather than state time, which can stand still despite ticks, for example after the
+        // clocks were set back.
         let tick = context.raft.read(|state| state.authority.clock.tick);
         if last_tick != Some(tick) {
             last_tick = Some(tick);
             changed_at = Monotonic::now();
             is_wanted = false;
         }
-        let has_paused = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
-        // A peer asks only once, so a justified request holds until the next tick.
-        is_wanted |= is_asked && (has_paused || should_propose_tick(&context));
+        let is_idle_too_long = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
+        // A peer asks only once, so remember a justified request until the next tick.
+        is_wanted |= is_asked && (is_idle_too_long || should_propose_tick(&context));
         if !context.raft.leads() {
             continue;
         }
-        if is_wanted || (has_paused && needs_tick(&context)) {
+        if is_wanted || (is_idle_too_long && needs_tick(&context)) {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
@@ -214,19 +216,24 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
     }
 }
 
-/// Whether the leader needs a tick. An unfit clock needs one to become fit again, and cannot judge deadlines.
+/// Whether the leader needs a tick. If ticks are on demand, a leader with an unfit clock always needs a tick: only a
+/// tick can make the clock fit again, and an unfit clock cannot tell whether a deadline has passed.
 fn needs_tick<E: Engine>(context: &NodeContext<E>) -> bool {
     if !context.raft.read(|state| ticks_on_demand(&state.authority)) {
         return context.raft.read(|state| view::needs_ticks(&state.authority));
     }
     let now_ms = context.clock.now_ms();
-    // The commands of a stop wait for no tick. An attempt with an old time would expire at once.
+    // Keep state time current during a stop. The commands of a stop do not wait for a tick, and an attempt at the stop
+    // that began with an old state time would expire at once.
     let is_due = |it: &Authority| is_tick_due(it, now_ms) || it.pending_latches().next().is_some();
     !context.clock.is_fit() || ends_with_work(context) || context.raft.read(|it| is_due(&it.authority))
 }
 
-/// Whether the journal ends with more than a tick or a test pulse. One tick follows all work, because some leaves get
-/// no signed head of their own, and a mission's next step can wait for the next entry.
+/// Whether the journal ends with *work*: its last leaf is neither a tick nor a test pulse, or its last entry has
+/// advanced an intent or a mission.
+///
+/// One more tick follows all work, because some leaves get no signed head of their own, and because a mission's next
+/// step may have to wait for the next entry.
 fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
     let leaf = context.raft.leaf(context.raft.applied_position().size.saturating_sub(1));
     let event = leaf.ok().flatten().and_then(|it| Event::from_canonical(&it).ok());

@@ -50,10 +50,11 @@ impl NodeFiles {
             node_identity(&signed.record().roster, &identity, config.number, keys.record.public_key())?;
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
-        // A node with other keys cannot start from the genesis. An error about a missing address must not hide that.
-        // A node that joins or returns later learns from the others which nodes have left.
-        let is_founder = config.number == 0 && !config.rejoin;
-        let is_first_start = is_new(&config.data) && !has_other_keys && is_founder;
+        // Only the first start of a founding node needs an address for every node of the genesis. A node that joins or
+        // returns later learns from the others which nodes have left. A node with other keys cannot start from the
+        // genesis at all, and an error about a missing address must not hide that.
+        let is_founding_node = config.number == 0 && !config.rejoin;
+        let is_first_start = is_new(&config.data) && !has_other_keys && is_founding_node;
         check_peers(node_id, roster, &config.peers, is_first_start).map_err(StartError::from)?;
         for address in config.verifiers.values() {
             check_address(address)?;
@@ -66,9 +67,10 @@ impl NodeFiles {
     }
 }
 
-/// Number and name of the node with this certificate. The genesis names the first nodes. A node
-/// that joins later gets its number from the configuration (`number`), which is 0 for the others.
-/// A replacement can have the name of a first node, but not its key.
+/// Returns the number and the name of the node with this certificate.
+///
+/// The genesis lists the founding nodes, so they can leave the setting `number` at 0. A node that joins later gets its
+/// number from that setting. A replacement can have the name of a founding node, but not its key.
 ///
 /// # Errors
 /// - [`StartFailure::NotANode`] for a certificate of another role, or if the number is unknown.
@@ -92,6 +94,7 @@ pub(crate) fn node_identity(
             Err(number_conflict(format!("{number}, but the genesis names {} as node {}", node.name, node.node_id)))
         }
         None if number == 0 => Err(not_a_node()),
+        // A node that joins later, or a replacement with the name of a founding node.
         _ => match roster.node(NodeId(number)) {
             Some(other) => Err(number_conflict(format!(
                 "{number} is {} in the genesis; choose a number that no node has ever had",

@@ -1,5 +1,7 @@
-//! Whether this node could do a leader's work: the boot policy allows its build, it has space for new work, and it
-//! reaches the sentinel and enough verifiers. A leader that cannot hands over to a node that can.
+//! Makes a leader that cannot do its work hand the leadership over to a node that can.
+//!
+//! A node is *fit* to lead if the boot policy allows its build, its disk has space for new work, and it reaches the
+//! sentinel and enough verifiers.
 
 use std::sync::{Arc, Weak};
 
@@ -12,14 +14,14 @@ use redlatch_raft::engine::Engine;
 use crate::context::NodeContext;
 use crate::coordinator::Party;
 
-/// Runs until it is aborted.
+/// Gives Raft the test for fitness, and lets Raft hand over when the leader fails it. Runs until it is aborted.
 pub(crate) async fn hand_over_when_unfit<E: Engine>(context: Arc<NodeContext<E>>) {
     let node = Arc::downgrade(&context);
     let probe = move || is_fit(Weak::clone(&node)).map(|it| it == Some(true)).boxed();
     context.raft.hand_over_when_unfit(probe).await;
 }
 
-/// `None` before the genesis, and while the node stops.
+/// Whether this node is fit to lead. `None` before the genesis is applied, and while the node stops.
 async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
     let context = node.upgrade()?;
     let parties = context.parties.get()?;

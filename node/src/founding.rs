@@ -1,5 +1,7 @@
-//! The beginning of a production journal, on one node: the words that it has received, and the
-//! service `redlatch.v1.Founding`. A *word* is a party's signed agreement to begin.
+//! The service `redlatch.v1.Founding`, through which the journal of a production organism gets its first entry.
+//!
+//! Each party of the genesis sends the nodes its *word*: a signed agreement to begin with one bundle of founding files.
+//! Once a node has all words, an operator can tell it to *begin* the journal.
 //!
 //! ```text
 //!   parties ─ Say ─▶ words (in memory only) ─▶ /readyz: who is missing
@@ -29,20 +31,23 @@ use tonic::{Request, Response, Status};
 /// How many missing parties `/readyz` names.
 const PARTIES_SHOWN_MAX: usize = 6;
 
-/// What one node knows of the beginning.
+/// The state of the founding on one node.
 pub(crate) struct Beginning<E: Engine> {
-    /// Whether this is one of the first nodes of a production organism. All others begin nothing.
+    /// Whether this is a founding node of a production organism. No other node waits for words.
     needs_words: bool,
+    /// When the genesis was created, in milliseconds since 1970.
     created_at: u64,
     clock: WallClock,
-    /// `None` without a bundle.
+    /// `None` if this node has no bundle file.
     agreement: Option<Agreement>,
     /// Set once Raft runs.
     raft: OnceLock<RaftNode<E>>,
 }
 
 struct Agreement {
+    /// Signs this node's own word.
     speaker: Speaker,
+    /// The words that this node has received.
     words: Mutex<FoundingWords>,
 }
 
@@ -78,7 +83,7 @@ impl<E: Engine> Beginning<E> {
         let _ = self.raft.set(raft);
     }
 
-    /// Agrees to the beginning on every other node, until the journal has begun.
+    /// Keeps sending this node's word to every other node, until the journal has begun.
     pub(crate) async fn say_own_word(self: Arc<Self>, dialer: Dialer, peers: BTreeMap<String, String>) {
         let speaker = self.agreement.as_ref().map(|it| it.speaker.clone());
         if let Some(speaker) = speaker {
@@ -110,11 +115,11 @@ impl<E: Engine> Beginning<E> {
         }
     }
 
-    /// The parties that have not agreed. This node agrees for itself, because its log is empty.
+    /// Returns the parties that have not agreed. First adds this node's own word, which agrees while its log is empty.
     fn missing(&self, agreement: &Agreement) -> Vec<MissingWord> {
         let now_ms = self.clock.now_ms();
         let own_word = agreement.speaker.word(!self.has_begun());
-        // The words stay whole after a panic elsewhere.
+        // The words stay consistent after a panic elsewhere, so a poisoned lock is ignored.
         let words = agreement.words.lock();
         let mut words = words.unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = words.receive(&own_word, now_ms) {
@@ -123,7 +128,7 @@ impl<E: Engine> Beginning<E> {
         words.missing(now_ms)
     }
 
-    /// What a production node waits for before the first entry. `None` after it.
+    /// Says for `/readyz` what a founding node still waits for. `None` once the journal has begun, and on other nodes.
     pub(crate) fn waits_for(&self) -> Option<String> {
         if !self.needs_words || self.has_begun() {
             return None;
@@ -139,12 +144,12 @@ impl<E: Engine> Beginning<E> {
         }
         let shown = missing.iter().take(PARTIES_SHOWN_MAX);
         let shown: Vec<String> = shown.map(|it| format!("{} {}", it.party, it.why)).collect();
-        let more = missing.len() - shown.len();
-        let more = if more == 0 { String::new() } else { format!(", and {more} more") };
+        let not_shown = missing.len() - shown.len();
+        let more = if not_shown == 0 { String::new() } else { format!(", and {not_shown} more") };
         Some(format!("the journal has not begun: {}{more}", shown.join(", ")))
     }
 
-    /// Who has not agreed, and the words for other nodes.
+    /// Answers the call `Words`: the parties that have not agreed, and the signed words to pass on to other nodes.
     ///
     /// # Errors
     /// `NotYet` before Raft runs. Until then this node does not know whether its own disk is empty.
@@ -168,7 +173,7 @@ impl<E: Engine> Beginning<E> {
         })
     }
 
-    /// The signed words for other nodes. None after the beginning.
+    /// The signed words for other nodes. Empty once the journal has begun.
     fn words(&self) -> Vec<Vec<u8>> {
         let agreement = self.agreement.as_ref().filter(|_| !self.has_begun());
         let Some(agreement) = agreement else {
@@ -191,6 +196,8 @@ impl<E: Engine> Beginning<E> {
         Ok(())
     }
 
+    /// Writes the journal's first entry, if all parties have agreed to this bundle. Does nothing if the journal has
+    /// begun.
     async fn begin(&self, bundle_digest: &[u8]) -> Result<(), Status> {
         let not_yet = |text: String| NoAnswer::NotYet.status(text);
         let raft = self.raft.get();

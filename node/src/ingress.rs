@@ -1,16 +1,17 @@
 //! Checks which role may send which kind of command, and in which queue the command waits.
 //!
 //! The certificate only opens the connection. The authority is the signature inside the command,
-//! and the journal judges it. Commands of drivers and of the proposer are never accepted from
-//! outside.
+//! and the journal judges it. Commands that the node creates itself, such as ticks, PREPARE
+//! and COMMIT, are never accepted from outside.
 
 use redlatch_base::Role;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::CommandKind;
 
-/// The queue in which the command waits: REDs come before commands of a stop, and those before
-/// all others. A test pulse waits among the others, because it needs the tick that precedes
-/// them. The journal compares the pulse with state time.
+/// Returns the queue in which a command waits. REDs go first, then the commands of a stop, then client commands.
+///
+/// A test pulse (`ProveStopPath`) waits with the client commands. The journal compares the pulse with state time, so
+/// the pulse needs the tick that precedes each batch of client commands.
 pub const fn queue_class(kind: CommandKind) -> Class {
     match kind {
         CommandKind::LatchRed => Class::Red,

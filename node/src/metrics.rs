@@ -1,4 +1,6 @@
-//! The node's metrics, under the names in docs/reference/metrics.md.
+//! The node's metrics. The doc comments of the name constants become docs/reference/metrics.md.
+//!
+//! Counters and histograms are updated when something happens. A task in `process` refreshes the gauges regularly.
 
 use std::time::Duration;
 
@@ -93,7 +95,7 @@ pub(crate) struct NodeMetrics {
     submit_seconds: Histogram,
     /// Duration of ballots with a decision, and of ballots without one.
     decision_seconds: [Histogram; 2],
-    /// [`NodeMetrics::update`] names the gauges of this array and of the next four.
+    /// The order of the gauges in this array and in the next four must match the patterns in [`NodeMetrics::update`].
     journal: [Gauge; 6],
     raft: [Gauge; 5],
     waiting: [Gauge; 3],
@@ -226,7 +228,7 @@ impl NodeMetrics {
         self.leader_changes.increment();
     }
 
-    /// Counts the builds that raise the alarm.
+    /// Sets the gauge of unlisted builds. A build counts only if it is certain that its list does not contain it.
     pub(crate) fn builds_compared(&self, unlisted: &[UnlistedBuild]) {
         self.unlisted_builds.set(unlisted.iter().filter(|it| it.is_certain).count());
     }

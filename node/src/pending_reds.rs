@@ -1,10 +1,11 @@
 //! The pending REDs of this node. A RED is a stop that the sentinel has signed. It is pending until
 //! the applied journal has recorded (*latched*) it.
 //!
-//! A pending RED already counts: the node signs no *free* status in its scope, and cosigns no head
-//! of the journal with a new commit. The node stores a RED here as soon as it has checked the
-//! sentinel's signature, before it proposes the RED. Pending REDs are in memory only, because the
-//! sentinel sends them again until it sees the latch.
+//! A pending RED already has an effect: the node signs no status that says that the RED's scope is free of stops, and
+//! it cosigns no head of the journal that has a new commit.
+//!
+//! The node stores a RED here as soon as it has checked the sentinel's signature, before it proposes the RED. Pending
+//! REDs are in memory only, because the sentinel sends them again until it sees the latch.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -48,8 +49,8 @@ struct PendingRed {
 }
 
 impl PendingReds {
-    /// Adds the REDs of a segment, except those that this organism's sentinel has not signed and
-    /// those that are latched.
+    /// Adds the REDs of a *segment*, which is the list of REDs in one command. Skips REDs that this organism's sentinel
+    /// has not signed, and REDs that are latched already.
     pub fn hold(&self, segment: &[RedEntry], authority: &Authority) {
         let Some(governance) = &authority.governance else {
             return;
@@ -156,7 +157,7 @@ impl PendingReds {
     }
 }
 
-/// What the journal will freeze when it latches the RED.
+/// What the journal will freeze when it latches the RED. An unreadable RED (`None`) freezes everything.
 fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> Mandate {
     let Some(entry) = entry else {
         return Mandate::everything();
@@ -167,7 +168,8 @@ fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> M
 }
 
 /// Whether the applied journal has latched the RED. REDs form a numbered chain, the sentinel's
-/// outbox. The journal latches them in order, ahead of a missing one, or as a break of the chain.
+/// outbox. The journal can latch a RED in three ways: in the chain's order (up to `outbox.number`), before one of its
+/// predecessors has arrived (`early`), or although it does not fit into the chain (`broken`).
 fn is_latched(authority: &Authority, envelope: &Envelope, entry: Option<&SentinelRedOutboxV1>) -> bool {
     let outbox = &authority.outbox;
     if outbox.broken.contains(&envelope.digest()) {

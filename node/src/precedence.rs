@@ -1,14 +1,18 @@
-//! Gives a RED the processor before the commands of clients.
+//! Briefly pauses the commands of clients while this node handles a RED, so that the RED gets the processor first.
+//!
+//! `submit` calls `take` for a RED, and `give_way` for the commands of clients.
 
 use std::time::Duration;
 
 use redlatch_base::world;
 use tokio::sync::watch;
 
-/// Longest pause of a client's command. A RED that takes longer waits for a disk or a peer, and not for the processor.
+/// Longest pause of a client's command. A RED that takes longer is waiting for a disk or a peer, so a longer pause
+/// would not help it.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// The REDs that this node is latching. Each holds one receiver.
+/// Counts the REDs that this node is latching. Each RED holds one receiver, so the channel is closed when no RED is in
+/// progress.
 #[derive(Debug, Default)]
 pub(crate) struct Precedence(watch::Sender<()>);
 
@@ -19,7 +23,7 @@ impl Precedence {
         self.0.subscribe()
     }
 
-    /// Waits while a RED has precedence.
+    /// Waits until no RED is in progress, but at most for `PAUSE_MAX`.
     pub(crate) async fn give_way(&self) {
         if !self.0.is_closed() {
             let _ = world::timeout(PAUSE_MAX, self.0.closed()).await;

@@ -1,4 +1,7 @@
-//! The agents and services that have called recently. Only this node's memory has them, and no decision reads them.
+//! Tracks which agents and services have called this node recently, so that people can see who is running.
+//!
+//! A *connection* is a running MCP or REST server through which an agent acts, and which announces itself regularly.
+//! The data is only in this node's memory, and no decision depends on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -10,9 +13,10 @@ use redlatch_proto::v1;
 
 /// How long a silent connection counts as present.
 const TIME_TO_LIVE: Duration = Duration::from_secs(30);
-/// Most connections of one subject. A further one replaces the one that has been silent longest.
+/// Most connections of one subject. A further connection replaces the connection that has been silent longest.
 const PER_SUBJECT_MAX: usize = 16;
-/// A page ends with the subject that reaches this number of connections.
+/// A page of the list ends once it has this many connections. The connections of one subject are never split across
+/// pages.
 const PAGE_LENGTH: usize = 1_024;
 const INGRESS_BYTES_MAX: usize = 16;
 const ACTIVITY_BYTES_MAX: usize = 200;
@@ -26,17 +30,19 @@ impl Presence {
     ///
     /// # Errors
     /// A sentence with the limits, if the connection exceeds one.
-    pub(crate) fn note(&mut self, subject: &str, own: v1::Connection, now: Monotonic) -> Result<(), String> {
-        if own.instance.len() != 32 || own.ingress.len() > INGRESS_BYTES_MAX || own.activity.len() > ACTIVITY_BYTES_MAX
+    pub(crate) fn note(&mut self, subject: &str, connection: v1::Connection, now: Monotonic) -> Result<(), String> {
+        if connection.instance.len() != 32
+            || connection.ingress.len() > INGRESS_BYTES_MAX
+            || connection.activity.len() > ACTIVITY_BYTES_MAX
         {
             return Err(format!(
                 "`instance` has 32 bytes, `ingress` at most {INGRESS_BYTES_MAX}, and `activity` at most {ACTIVITY_BYTES_MAX}"
             ));
         }
         let connections = self.0.entry(subject.to_owned()).or_default();
-        connections.retain(|(it, _)| it.instance != own.instance);
-        if !own.is_closed {
-            connections.push((own, now));
+        connections.retain(|(it, _)| it.instance != connection.instance);
+        if !connection.is_closed {
+            connections.push((connection, now));
         }
         if connections.len() > PER_SUBJECT_MAX {
             connections.remove(0);
@@ -44,7 +50,7 @@ impl Presence {
         Ok(())
     }
 
-    /// Forgets the silent connections, and lists a page of the others, from the subject after `after`.
+    /// Forgets the silent connections, and returns one page of the others. The page begins after the subject `after`.
     pub(crate) fn list(&mut self, now: Monotonic, after: &str) -> v1::PresenceResponse {
         self.0.retain(|_, connections| {
             connections.retain(|(_, at)| now.since(*at) < TIME_TO_LIVE);
@@ -68,7 +74,8 @@ impl Presence {
     }
 }
 
-/// When each service has called last. Persons may not ask the services themselves.
+/// When each service has last called this node. Persons may not call the services directly, so this is how they learn
+/// whether a service runs.
 #[derive(Debug, Default)]
 pub(crate) struct LastCalls(Mutex<BTreeMap<PeerIdentity, Monotonic>>);
 

@@ -1,4 +1,5 @@
-//! A whole node over any storage engine. Its parts start in this order:
+//! Starts, runs and stops a whole node over any storage engine. Both the real program and the simulator use it. The
+//! parts of the node start in this order:
 //!
 //! ```text
 //!   bind both listeners ─▶ open raft ─▶ serve peers ─▶ Hello, start raft ─▶ serve clients ─▶ drivers ─▶ run
@@ -62,7 +63,7 @@ pub struct NodeParts<E> {
     pub bundle_digest: Option<Digest>,
     /// The number of a node that joins later. 0 if the genesis names the node.
     pub number: u64,
-    /// Whether a node whose disk has lost promised data may come back as a learner.
+    /// Whether the node may come back as a learner if its disk has lost a vote or entries that it had acknowledged.
     pub rejoin: bool,
     /// The node's certificate, with the role node and the name in the roster.
     pub credentials: Credentials,
@@ -215,7 +216,7 @@ impl<E: Engine> NodeProcess<E> {
         Ok(())
     }
 
-    /// Tells `redlatch status` whether the caller would take this node into quarantine.
+    /// Records the setting `quarantine`, so that `redlatch status` can show it. The setting is not enforced here.
     pub fn report_quarantine_setting(&self, is_allowed: bool) {
         self.context.allows_quarantine.store(is_allowed, Ordering::Relaxed);
     }
@@ -274,8 +275,8 @@ async fn listeners<E>(parts: &NodeParts<E>) -> Result<(Listener, Listener), Tran
     let limits = Limits::default();
     let peers = Listener::bind(parts.peers_address, credentials, &[Role::Node], limits.clone()).await?;
     let clients = Listener::bind(parts.clients_address, credentials, &CLIENT_LISTENER_ROLES, limits).await?;
-    // The sentinel sends REDs here. An expired certificate must not stop it, so its pinned key
-    // suffices.
+    // The sentinel sends REDs to the client listener. An expired certificate must not block a RED, so `on_red_line`
+    // accepts the sentinel by its pinned key alone.
     Ok((peers, clients.on_red_line()))
 }
 
@@ -335,19 +336,19 @@ async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginnin
         context.metrics.update(&metrics, values);
         let unlisted = context.unlisted_builds(metrics.node_id);
         context.metrics.builds_compared(&unlisted);
-        set(&conditions.genesis, has_genesis, || {
+        set_condition(&conditions.genesis, has_genesis, || {
             let waits_for = beginning.waits_for();
             waits_for.unwrap_or_else(|| "not applied yet".to_owned())
         });
         let standing = metrics.standing;
         let is_member = matches!(standing, Standing::Voter | Standing::Learner);
-        set(&conditions.roster, is_member, || standing.to_string());
-        set(&conditions.leader, metrics.leader.is_some(), || why_no_leader(&context.raft));
-        set(&conditions.clock, !context.clock.is_reported(), || {
+        set_condition(&conditions.roster, is_member, || standing.to_string());
+        set_condition(&conditions.leader, metrics.leader.is_some(), || why_no_leader(&context.raft));
+        set_condition(&conditions.clock, !context.clock.is_reported(), || {
             format!("clock_unfit: {} ms from state time", context.clock.skew_ms())
         });
         let fork = context.raft.fork();
-        set(&conditions.journal, fork.is_none(), || {
+        set_condition(&conditions.journal, fork.is_none(), || {
             format!("degraded: {}", fork.as_ref().map(ToString::to_string).unwrap_or_default())
         });
         let note = context.disk_note(&metrics);
@@ -360,7 +361,8 @@ async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginnin
     }
 }
 
-/// Why this node knows no leader. A new disk waits for the other voters first.
+/// Explains why this node knows no leader. A node with a new disk takes no part in elections until the other voters
+/// have confirmed that disk.
 fn why_no_leader<E: Engine>(raft: &RaftNode<E>) -> String {
     let unconfirmed_by = raft.unconfirmed_by();
     if unconfirmed_by.is_empty() {
@@ -370,7 +372,7 @@ fn why_no_leader<E: Engine>(raft: &RaftNode<E>) -> String {
     format!("no leader is known: this disk is new, and node {} has not confirmed it yet", nodes.join(", "))
 }
 
-fn set(condition: &Condition, met: bool, reason: impl FnOnce() -> String) {
+fn set_condition(condition: &Condition, met: bool, reason: impl FnOnce() -> String) {
     if met {
         condition.met();
     } else {

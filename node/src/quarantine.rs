@@ -1,4 +1,6 @@
-//! Quarantine: what runs in the place of a node whose data is damaged, changed or gone back in time.
+//! Quarantine: the stand-in that runs in place of a node whose data is damaged, altered or rolled back.
+//!
+//! A *finding* is a failure that shows such a fault. The node records the finding in a file, the *mark*, and restarts.
 //!
 //! ```text
 //!   finding ─▶ mark on disk ─▶ new process ─▶ copy of the store ─▶ every call: unavailable, with the reason
@@ -6,8 +8,9 @@
 //!             learner ◀─ Rejoin ◀─ new process ◀─ the store counts as lost
 //! ```
 //!
-//! A [`Quarantine`] has no store, no signing key and no listener for peers. So it cannot vote, acknowledge or sign. Each
-//! change begins a new process, because tasks and threads of the node must not outlive it.
+//! A [`Quarantine`] has no store, no signing key and no listener for peers. So it cannot vote, acknowledge or sign.
+//! Entering and leaving the quarantine each start a new process, so that no task or thread of the previous state
+//! survives.
 
 #[cfg(not(madsim))]
 mod folder;
@@ -42,7 +45,7 @@ const QUARANTINED: GaugeName = GaugeName::new("redlatch_node_is_quarantined");
 /// What is wrong with a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// A peer remembers more than the store holds.
+    /// The store is in an older state than a peer remembers of this node.
     RolledBack,
     /// The write-ahead log is readable only up to a damaged record.
     DamagedLog,
@@ -60,7 +63,9 @@ impl Cause {
         }
     }
 
-    /// Whether the node rejoins with what the store still has. After a recovery, an empty store would lack the new history.
+    /// Whether the node rejoins with the data that its store still has, rather than with an empty store.
+    ///
+    /// The data is kept where possible, because after a recovery an empty store would lack the new history.
     pub fn keeps_store(self) -> bool {
         self != Cause::Damaged
     }
@@ -76,7 +81,8 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// `None` if the failure says nothing against the data. After a full disk or a failed write, a restart is safe.
+    /// Returns the finding if the failure shows that the data is damaged or rolled back. `None` for other failures,
+    /// such as a full disk or a failed write, after which a restart is safe.
     pub fn of(failure: &StartFailure) -> Option<Finding> {
         let (cause, reason) = match failure {
             StartFailure::Raft(error @ StartError::RolledBack { .. }) => (Cause::RolledBack, error.to_string()),
@@ -126,7 +132,7 @@ impl Quarantine {
         Ok(Quarantine { running, ended })
     }
 
-    /// Runs until `stop` resolves, or until an operator ends the quarantine. Returns whether an operator has.
+    /// Runs until `stop` resolves, or until an operator ends the quarantine. Returns `true` in the second case.
     ///
     /// # Errors
     /// [`StartFailure::Transport`] if the server ends by itself.
@@ -164,7 +170,8 @@ impl quarantine_server::Quarantine for QuarantineService {
     }
 }
 
-/// Answers every call with this text. Callers would take a missing service for an earlier build.
+/// Replaces the node's API, and refuses every call with this text. The service cannot simply be left out, because
+/// callers would then mistake the node for an earlier build.
 struct ClosedAuthority(String);
 
 macro_rules! unavailable {

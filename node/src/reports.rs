@@ -1,5 +1,6 @@
-//! What subjects report about themselves, and the certificates with which they call. Only this node's memory has both,
-//! and no decision reads them.
+//! Keeps what subjects report about their own health, and when their certificates expire, for `redlatch status`.
+//!
+//! The data is only in this node's memory, and no decision depends on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,7 @@ use redlatch_base::{PeerIdentity, Role};
 use redlatch_proto::v1;
 use redlatch_types::records::Text;
 
-/// How long the report of a silent service counts.
+/// How long a report is listed after it has arrived.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(60);
 /// Most faults of one party.
 const FAULTS_MAX: usize = 64;
@@ -39,7 +40,8 @@ impl Reports {
         self.lock().entry(caller.clone()).or_default().expires_at_ms = expires_at_ms;
     }
 
-    /// Every subject can report a backup and its binary. Only runners and git gates can report faults.
+    /// Stores a subject's report. Every subject can report a backup and its binary, but only runners and git gates can
+    /// report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because they are not subjects.
     pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
         if caller.role.is_fixed() {
             return;
@@ -54,31 +56,34 @@ impl Reports {
         }
     }
 
+    /// Lists the enrolled subjects: first all that have a recent report or a backup, and then those of which only the
+    /// certificate is known.
     pub(crate) fn list(&self, now: Monotonic, is_enrolled: impl Fn(&PeerIdentity) -> bool) -> Vec<v1::PartyReport> {
         let mut listed = Vec::new();
-        let mut others = Vec::new();
+        let mut certificate_only = Vec::new();
         for (party, subject) in self.lock().iter().filter(|(it, _)| is_enrolled(it)) {
             let recent = subject.report.as_ref().filter(|(_, at)| now.since(*at) < REPORT_AGE_MAX);
             let mut report = recent.map(|(it, _)| it.clone()).unwrap_or_default();
-            let seen =
+            let of_last_call =
                 subject.expires_at_ms.map(|expires_at_ms| v1::Certificate { expires_at_ms, ..Default::default() });
-            // A connection can be older than the last reload, so the service knows better.
-            report.certificate = report.certificate.or(seen);
+            // Prefer the certificate that the service reports. Its connection may predate a reload of the certificate.
+            report.certificate = report.certificate.or(of_last_call);
             report.party = party.short();
             report.backup_at_ms = subject.backup_at_ms;
             if recent.is_some() || report.backup_at_ms > 0 {
                 listed.push(report);
             } else {
-                others.push(report);
+                certificate_only.push(report);
             }
         }
-        others.sort_by_key(|it| it.certificate.as_ref().map(|it| it.expires_at_ms));
-        listed.extend(others.into_iter().take(CERTIFICATES_MAX));
+        certificate_only.sort_by_key(|it| it.certificate.as_ref().map(|it| it.expires_at_ms));
+        listed.extend(certificate_only.into_iter().take(CERTIFICATES_MAX));
         listed
     }
 }
 
-/// The faults, disk, certificate and binary of a report, with bounded sizes. Drops all else, such as a claim of open REDs.
+/// Keeps only the faults, disk, certificate and binary of an untrusted report, and limits their sizes. Drops everything
+/// else, such as a claimed number of open REDs.
 pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     let cut = |text: &str| Text::lossy(text).to_string();
     let faults = report.faults.iter().take(FAULTS_MAX).map(|it| v1::Fault {

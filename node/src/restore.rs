@@ -7,11 +7,11 @@
 //! ```
 //!
 //! The old store stays as it is until the new one is complete, and it is never deleted. All of this
-//! happens inside the data folder, which can be a volume of its own. Its lock keeps the node from
+//! happens inside the data folder, which can be a volume of its own. The folder's lock keeps the node from
 //! starting meanwhile. After a crash the restore is repeated from its beginning.
 //!
-//! This module does not decide what is restored. The act of the root names the leaves, and every
-//! leaf is decided again.
+//! This module does not choose what is restored. The root's signed act of recovery says which leaves are *kept*, and
+//! the journal's rules check each of these leaves again.
 
 use std::fs;
 use std::io;
@@ -71,13 +71,13 @@ pub enum RestoreFailure {
         /// The backup or the act.
         what: &'static str,
     },
-    /// The leaves of the backup do not lead to the root that the act names.
+    /// The leaves of the backup do not have the Merkle root that the act names.
     #[error("{} has other leaves than the act keeps", path.display())]
     OtherLeaves {
         /// The backup.
         path: PathBuf,
     },
-    /// The present store has begun its log with this act. A second log would repeat its numbers.
+    /// The existing store has already begun its log with this act. A second log would repeat the numbers of the first.
     #[error("the node of this host has taken part in this history: {} has its log", path.display())]
     HasBegun {
         /// The data folder.
@@ -126,8 +126,8 @@ impl ProcessError for RestoreFailure {
     }
 }
 
-/// Checks the inputs of [`restore`] without a change, and without deciding a leaf: the act is for
-/// this node, and the backup has exactly the leaves that the act keeps.
+/// Checks the inputs of [`restore`]: the act must fit this node, and the backup must have exactly the leaves that the
+/// act keeps. Changes nothing, and does not run the journal's rules on the leaves.
 pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>) -> Result<(), RestoreFailure> {
     let folder = TileFolder::new(backup);
     let (genesis, _) = check_parties(config, &folder, act)?;
@@ -179,7 +179,7 @@ pub fn restore(
     data_folder::claim(data, genesis.record().organism_id())?;
     let _lock = StoreLock::new(data).map_err(unusable)?;
     let staging = empty_staging(data)?;
-    // The node reserves its ballast when it starts.
+    // Create no ballast file here. The node reserves that disk space itself when it starts.
     let options = RocksOptions { ballast_bytes: 0 };
     let engine = RocksEngine::open(&staging, options).map_err(unusable)?;
     let new_store = seed(&engine, leaves, &links, act.envelope(), progress)?;
@@ -188,8 +188,10 @@ pub fn restore(
     Ok(Restored { new_store, old_store, is_named })
 }
 
-/// Removes what an interrupted restore has left. The folder itself stays, because without a store it is the only sign
-/// that keeps the node from starting: see [`check_finished`].
+/// Returns the empty folder for the new store, after removing what an interrupted restore has left in it.
+///
+/// The folder itself is not removed. If the old store was already moved aside, only this folder keeps the node from
+/// starting: see [`check_finished`].
 fn empty_staging(data: &Path) -> Result<PathBuf, FileError> {
     let staging = data.join(RESTORING);
     file::create_private_folder(&staging)?;
@@ -211,13 +213,13 @@ fn check_not_begun(data: &Path, act: &Envelope) -> Result<(), RestoreFailure> {
     let store = RocksEngine::open_read_only(data).map(StoppedStore::new);
     match store.and_then(|store| store.begun_by()) {
         Ok(Some(begun_by)) if begun_by == act.digest() => Err(RestoreFailure::HasBegun { path: data.to_owned() }),
-        // There is no store, or it is damaged: then a restore is the way back.
+        // Errors are ignored: if the store is missing or damaged, a restore is the way to repair the node.
         _ => Ok(()),
     }
 }
 
-/// Refuses to start a node between the two moves of a restore. It would find no store, and take the
-/// journal for one that has not begun.
+/// Refuses to start a node between the two moves of a restore. The node would find no store, and
+/// assume that the journal has not begun.
 pub fn check_finished(data: &Path) -> Result<(), StartFailure> {
     if data.join(RESTORING).exists() && !data.join(DB_FOLDER).exists() {
         return Err(StartError::HalfRestored.into());
@@ -260,9 +262,11 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<GenesisV1>, (NodeId, Nam
     Ok((genesis, node))
 }
 
-/// Whether a roster names this node. A node that joins later is in no roster yet. `None` if the
-/// roster gives its name or number to another node, or names other keys. A predecessor with a lower
-/// number and other keys may have the same name.
+/// Returns `Some(true)` if the roster lists this node, and `Some(false)` if it does not, as for a node that joins
+/// later. Returns `None` for a conflict: the roster gives this node's name or number to another node, or lists other
+/// keys for it.
+///
+/// A predecessor, which has a lower number and other keys, may have the same name without a conflict.
 fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
     let nodes = roster.nodes.iter().filter(|it| it.node_id >= *id || keys.are_of(it));
     let named = nodes.filter(|it| it.node_id == *id || it.name == *name);
@@ -272,7 +276,7 @@ fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys)
     is_this_node.then_some(!named.is_empty())
 }
 
-/// The leaves below the checkpoint of the folder, and then those that survivors had after it.
+/// Iterates over a backup's leaves: first those up to its checkpoint, then the later ones saved from surviving nodes.
 /// Refuses a folder with too few leaves before the long work begins.
 fn leaves_of(
     folder: &TileFolder,
@@ -322,8 +326,8 @@ fn replace_store(
 /// A folder for the store that history `history` replaces. A host can be restored more than once.
 fn unused_folder(data: &Path, history: u64) -> PathBuf {
     let first = data.join(format!("before-history-{history}"));
-    let more = (2_u32..).map(|n| file::beside(&first, &format!(".{n}")));
-    let mut names = std::iter::once(first.clone()).chain(more);
+    let numbered = (2_u32..).map(|n| file::beside(&first, &format!(".{n}")));
+    let mut names = std::iter::once(first.clone()).chain(numbered);
     names.find(|path| !path.exists()).unwrap_or(first)
 }
 
@@ -347,7 +351,7 @@ fn owner_of(data: &Path) -> Option<(u32, u32)> {
     Some((found.uid(), found.gid()))
 }
 
-/// Gives everything that root has created in a folder to this owner. Root often runs the restore,
+/// Gives everything in a folder that the Unix user root owns to `owner` (user and group). Root often runs the restore,
 /// because only root can read the keys, and the node runs as another user.
 fn give_to(owner: (u32, u32), path: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;

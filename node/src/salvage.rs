@@ -24,7 +24,7 @@ pub struct SalvageFailure {
     fault: StorageFault,
 }
 
-/// RocksDB reports a missing store as a failed disk.
+/// Describes the fault. A missing store gets a text of its own, because RocksDB reports it like a failed disk.
 fn reason(data: &Path, fault: &StorageFault) -> String {
     match data.join(DB_FOLDER).try_exists() {
         Ok(false) => format!("it has no folder `{DB_FOLDER}`"),
@@ -79,13 +79,13 @@ impl StoppedNode {
         self.has_damaged_log
     }
 
-    /// Number of leaves that the node had applied, up to the first one that it lacked.
+    /// Number of leaves that the node had applied. If its store lacks some of them, counts only those before the first
+    /// gap.
     pub fn size(&self) -> Result<u64, SalvageFailure> {
         self.store.size().map_err(failure_of(&self.data))
     }
 
-    /// Whether the log of the node has an entry. That of a restored node has none until its history
-    /// begins.
+    /// Whether the node's Raft log has an entry. The log of a restored node is empty until the new history begins.
     pub fn has_log(&self) -> Result<bool, SalvageFailure> {
         self.store.has_log().map_err(failure_of(&self.data))
     }
@@ -96,9 +96,10 @@ impl StoppedNode {
         leaves.map_err(failure_of(&self.data))
     }
 
-    /// The leaves to which the end of the node's log leads, as if this node became the leader.
-    /// `state` is the state after its applied leaves. `None` if the node has no log, or lacked
-    /// leaves.
+    /// Returns the leaves that the unapplied entries of the node's Raft log would add if this node became the leader.
+    ///
+    /// `state` is the state after the node's applied leaves. `None` if the node has no log, or if its store lacks some
+    /// applied leaves.
     pub async fn log_end(&self, state: State) -> Result<Option<LogEnd>, SalvageFailure> {
         let end = self.store.log_end(state).await;
         end.map_err(failure_of(&self.data))

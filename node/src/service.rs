@@ -5,7 +5,8 @@
 //!   reads    read point: the state is not stale ─▶ applied state ─▶ answer; a status is signed
 //! ```
 //!
-//! Every caller with a certificate of the organism or an admission may read, until it is revoked.
+//! Every caller with a certificate of the organism or an admission may read, until it is revoked. This file checks each
+//! caller, and passes the call to the submodule that answers it.
 
 mod access;
 mod checks;
@@ -58,9 +59,11 @@ impl<E: Engine> AuthorityService<E> {
         AuthorityServer::new(AuthorityService(context, stopped.boxed().shared()))
     }
 
-    /// The caller, if it may make a call with this access.
+    /// Returns the caller, if it may make a call that needs `access`. Also notes the expiry of a subject's certificate,
+    /// and the call as a sign of life.
     fn caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
         let caller = transport::caller(request)?;
+        // The fixed roles (node, verifier, sentinel, actuator) are not subjects, so they are never revoked.
         if !caller.role.is_fixed() {
             self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
             self.0.reports.note_certificate(&caller, transport::caller_expiry_ms(request));
@@ -73,7 +76,8 @@ impl<E: Engine> AuthorityService<E> {
         Ok(caller)
     }
 
-    /// The same for a call by which a service asks for its work, and so shows that it runs.
+    /// Like `caller`, for a call that shows that a service runs, such as a call for work. This call counts as a sign of
+    /// life for runners and gates too.
     fn serving_caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
         let caller = self.caller(request, access)?;
         self.0.last_calls.note(&caller);
@@ -120,7 +124,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
     async fn journal(&self, request: Request<v1::JournalRequest>) -> Result<Response<Self::JournalStream>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         let stream = journal::leaves(&self.0, caller, request.get_ref());
-        // A stream that follows the journal would delay the stop. Any other stream must not end before the journal does.
+        // End a stream with `follow` when the node shuts down, because it would delay the shutdown. Any other stream
+        // must run to the end of the journal.
         Ok(Response::new(if request.get_ref().follow { stream.take_until(self.1.clone()).boxed() } else { stream }))
     }
 
@@ -217,12 +222,13 @@ impl<E: Engine> Authority for AuthorityService<E> {
         let caller = self.serving_caller(&request, Access::AnyGate)?;
         let wait = allowed_rollback_wait(&request);
         if caller.name != request.get_ref().executor {
+            // A revoked gate may ask only for its own rollbacks.
             self.caller(&request, Access::Enrolled)?;
         } else if !wait.is_zero() {
             let applied_positions = self.0.raft.watch_applied_position();
             let has_order = || self.0.raft.read(|state| access::has_rollback(&state.authority, &caller.name));
             read::wait_for_order(applied_positions, has_order, wait, self.1.clone()).await;
-            // The new entry may have revoked the caller.
+            // Check again, because the caller may have been revoked during the wait.
             self.caller(&request, Access::AnyGate)?;
         }
         let answer = read::rollbacks(&self.0, request.get_ref()).await?;

@@ -1,5 +1,5 @@
-//! Asks the verifiers for advice on the intents that persons decide: what their evaluators find, as
-//! in a ballot.
+//! Asks the verifiers for advice on the intents that persons decide. A verifier's *advice* is what its evaluators find,
+//! as they would in a ballot. The coordinator starts one task for each such intent.
 //!
 //! ```text
 //!   frozen for persons ─▶ receipt of the freeze ─▶ all verifiers at once ─▶ findings ─▶ Progress
@@ -7,7 +7,7 @@
 //!                                                      └─ no answer┘  a few times
 //! ```
 //!
-//! Advice is for people. No decision waits for it or depends on it.
+//! Advice is only shown to people. No decision waits for it or depends on it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,10 +28,10 @@ use super::ballot::freeze_receipt;
 use super::parties::Response;
 use crate::context::NodeContext;
 
-/// Most intents on which advice is requested at the same time. A verifier limits the calls of one
-/// node, and ballots need most of them.
+/// Most intents on which advice is requested at the same time. A verifier accepts only a limited number of calls
+/// from one node, and ballots need most of them.
 const RUNNING_MAX: usize = 16;
-/// How often a verifier is asked that does not answer.
+/// Most attempts to get the receipt of the freeze, and most attempts to reach each verifier.
 const ATTEMPTS_MAX: usize = 5;
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -57,7 +57,7 @@ impl AdviceRequests {
         }
     }
 
-    /// Ends the requests about all other intents. They are decided or have ended.
+    /// Ends the requests for the intents that are not in `due`, because those intents are decided or have ended.
     fn stop_others(&mut self, due: &[IntentDigest]) {
         self.tasks.retain(|digest, task| {
             let is_due = due.contains(digest);
@@ -80,7 +80,7 @@ impl AdviceRequests {
     }
 }
 
-/// The intents that wait for persons.
+/// The intents that wait for persons. Leaves out an intent that uses the approvals of an earlier review.
 pub(super) fn due(authority: &Authority) -> Vec<IntentDigest> {
     let now = authority.clock.state_time;
     let live = authority.unfinished_intents();
@@ -93,7 +93,7 @@ pub(super) fn due(authority: &Authority) -> Vec<IntentDigest> {
     waiting.map(|(digest, _)| *digest).collect()
 }
 
-/// Asks all verifiers, once the freeze has its receipt.
+/// Waits for the journal receipt that proves the intent's freeze, and then asks all verifiers.
 async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>, digest: IntentDigest) {
     for _ in 0..ATTEMPTS_MAX {
         if let Ok(receipt) = freeze_receipt(&context, &digest).await {
@@ -109,7 +109,7 @@ async fn ask_all<E: Engine>(
     digest: &IntentDigest,
     freeze_receipt: String,
 ) {
-    let known = context.raft.read(|state| {
+    let undecided = context.raft.read(|state| {
         let live = state.authority.intents.get(digest)?;
         if live.stage != IntentStage::Frozen {
             return None;
@@ -119,7 +119,7 @@ async fn ask_all<E: Engine>(
         Some((live.intent.to_canonical(), verifiers))
     });
     // The intent may have ended or been decided in the meantime.
-    let Some((intent, verifiers)) = known else {
+    let Some((intent, verifiers)) = undecided else {
         return;
     };
     let request = v1::AdviseRequest { intent, freeze_receipt, wants_confirmation: false };
@@ -127,7 +127,7 @@ async fn ask_all<E: Engine>(
     join_all(asked).await;
 }
 
-/// Asks one verifier, and records its advice. A verifier that does not answer stays absent.
+/// Asks one verifier, and records its advice. Records nothing if the verifier does not answer.
 async fn ask<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,

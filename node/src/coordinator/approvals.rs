@@ -1,5 +1,6 @@
-//! Decides an intent with the approvals of persons, or by policy with gate receipts. Callers have
-//! sent them, and the journal may have recorded the approvals already.
+//! Proposes the decision of an intent that needs no ballot: persons have approved it, or a policy clause approves it
+//! from gate receipts. The coordinator starts this once callers have sent enough approvals or receipts. They are kept
+//! in `Support`, unless the journal has recorded the approvals itself.
 //!
 //! ```text
 //!   enough approvals or receipts ─▶ receipt of the freeze ─▶ sentinel: GREEN ─▶ would the journal accept? ─▶ propose
@@ -83,7 +84,7 @@ async fn ask_sentinel<E: Engine>(
             return None;
         }
         world::sleep(RETRY_PAUSE).await;
-        // After an idle time, the first receipt's head can be too old for the sentinel.
+        // Get a fresh receipt: after an idle time, the journal head in the first one can be too old for the sentinel.
         receipt = freeze_receipt(context, digest).await.ok()?.to_string();
     }
 }
@@ -100,7 +101,7 @@ fn command<E: Engine>(
     let support = context.support();
     match variant {
         AuthorityVariant::Human => {
-            // The journal decides with the approvals that it has recorded.
+            // If the journal records approvals, it decides with those, so the command carries none.
             let approvals = if records_approvals { Vec::new() } else { support.approvals(&intent_digest) };
             Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
                 intent_digest,
@@ -117,7 +118,8 @@ fn command<E: Engine>(
     }
 }
 
-/// Why the applied state would refuse the command. `None` if it would accept it.
+/// Returns the refusal that the command would get in the applied state. `None` if the command would be accepted, or if
+/// it only has to wait for the next journal entry (`TooEarly`).
 fn expected_refusal<E: Engine>(context: &NodeContext<E>, command: &RawCommand) -> Option<Refusal> {
     let admitted = match admit(&command.to_canonical()) {
         Ok(admitted) => admitted,

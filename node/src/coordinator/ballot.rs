@@ -1,9 +1,11 @@
-//! Runs one ballot, in which four verifiers vote on an intent. `redlatch-ballot` has the rules, and
-//! this module sends the messages.
+//! Runs one ballot, in which four verifiers vote on an intent. The rules are in `Coordinator`, a state machine of
+//! the crate `redlatch-ballot`. This module sends the messages that the state machine asks for, and passes it the
+//! answers.
 //!
-//! A verifier first sends a *seal*: a signed hash of its vote. The coordinator fixes one *sheet* of
-//! seals. Then the verifiers open their votes, and three of them sign the decision with the
-//! quorum's group key.
+//! A ballot has three rounds. Each verifier gets a *packet* with the intent, and returns a *seal*: a signed hash of its
+//! vote. The coordinator then fixes one *sheet*, the list of the seals that count, and the verifiers *open* (reveal)
+//! their votes for it. Finally three verifiers get a signing *package*, and each returns its *share* of the quorum's
+//! signature on the decision.
 //!
 //! ```text
 //!   receipt of the freeze ─▶ three verifiers are ready ─▶ Coordinator ── steps ──▶ calls, each a task
@@ -12,7 +14,7 @@
 //! ```
 //!
 //! This module repeats a call to a party that it cannot reach. After a time limit the party counts
-//! as silent. The coordinator stores no votes: after a change of leader the next one gets them from
+//! as silent. The coordinator stores no votes: after a change of leader, the new leader gets them from
 //! the verifiers.
 
 use std::collections::BTreeMap;
@@ -59,8 +61,8 @@ const BALLOT_DEADLINE_MS: u64 = 30_000;
 const SHARE_DEADLINE_MS: u64 = 5_000;
 /// Shortest wait for the fourth verifier when three answers are enough.
 const FOURTH_VERIFIER_WAIT_MS: u64 = 1_000;
-/// Ballot terms per Raft term. A coordinator uses several in one ballot, because each new request
-/// for signing nonces needs the next one.
+/// A *ballot term* numbers a request for signing nonces. One ballot can make several such requests, each with the next
+/// number, so every Raft term gets a range of this many ballot terms.
 const BALLOT_TERMS_PER_RAFT_TERM: u64 = 16;
 /// Fewest verifiers that can decide.
 const VOTERS_MIN: usize = 3;
@@ -87,6 +89,7 @@ struct Ballot<E: Engine> {
     context: Arc<NodeContext<E>>,
     parties: Arc<PartyClients>,
     digest: IntentDigest,
+    /// The receipt of the intent's freeze.
     receipt: Arc<str>,
     /// Canonical bytes of the intent.
     intent: Vec<u8>,
@@ -97,7 +100,7 @@ struct Ballot<E: Engine> {
     input: mpsc::UnboundedSender<Input>,
 }
 
-/// Runs one ballot to its end: a proposed decision, or a recorded end without one.
+/// Runs one ballot. Either proposes the decision, or records in `Progress` why there is no decision.
 pub(super) async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>, digest: IntentDigest) {
     let setup = match setup(&context, &digest).await {
         Ok(setup) => setup,
@@ -128,6 +131,7 @@ pub(super) async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<Pa
     ballot.drive(setup, &keys, inputs).await;
 }
 
+/// How many milliseconds longer than usual the slowest verifier may evaluate.
 fn extra_ms(parties: &PartyClients) -> u64 {
     u64::try_from(parties.extra_time().as_millis()).unwrap_or(0)
 }
@@ -143,7 +147,7 @@ pub(crate) fn long_ballot_ms(parties: &PartyClients) -> u64 {
 /// The refusal if this node cannot read the freeze.
 const FREEZE_UNREADABLE: (Refusal, &str) = (Refusal::UnknownIntent, "this node cannot read the freeze");
 
-/// The receipt of an intent's freeze, from this node's journal.
+/// Waits for the receipt of an intent's freeze, from this node's journal. An error has a refusal and a note for people.
 pub(super) async fn freeze_receipt<E: Engine>(
     context: &NodeContext<E>,
     digest: &IntentDigest,
@@ -212,9 +216,11 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
     Terms::in_force(&in_force).ok()
 }
 
-/// The public keys of the quorum's group key, once three verifiers are ready to sign with it. Fails
-/// with the status of each verifier. Asks the verifiers only if the last ballot left no package:
-/// a verifier that has failed since then counts as silent in this ballot.
+/// Returns the public keys that belong to the quorum's group key, once three verifiers are ready to sign with it. If
+/// too few are ready in time, the error has the status of each verifier.
+///
+/// If an earlier ballot has left these keys, the verifiers are not asked again. A verifier that has failed since then
+/// simply counts as silent in this ballot.
 async fn public_key_package(
     parties: &PartyClients,
     terms: &Terms,
@@ -260,7 +266,7 @@ impl<E: Engine> Ballot<E> {
             seal_by: SEAL_DEADLINE_MS + extra_ms,
             decide_by: BALLOT_DEADLINE_MS + extra_ms,
             share_ms: SHARE_DEADLINE_MS,
-            // A slow evaluator may have the deciding vote.
+            // This wait is extended too, because a slow verifier may have the deciding vote.
             last_answer_wait_ms: FOURTH_VERIFIER_WAIT_MS + extra_ms,
         };
         let started = Coordinator::begin(setup.terms, setup.frozen, keys, term, deadlines);
@@ -306,7 +312,7 @@ impl<E: Engine> Ballot<E> {
                 let call = VerifierRequest::Open(v1::OpenRequest { sheet: sheet.to_canonical() });
                 self.ask(to, request, call);
             }
-            // The coordinator has changed to another sheet since.
+            // The step is outdated, because the coordinator has switched to another sheet.
             Step::Open { .. } => {}
             Step::Sign { to, package } => {
                 let call = VerifierRequest::Sign(v1::SignRequest { package: package.to_canonical() });
@@ -335,10 +341,11 @@ impl<E: Engine> Ballot<E> {
         false
     }
 
-    /// Fetches the findings of the approving votes after a ballot without a decision. After a
-    /// decision they are fetched when a person asks, so that PREPARE and COMMIT do not share the
-    /// processors with them. [`Ballot::opened`] fetches those of a rejecting vote at once, because
-    /// people want to see them early.
+    /// Fetches the findings of the approving votes, after a ballot that has ended without a decision.
+    ///
+    /// After a decision, these findings are fetched only when a person asks, so that the fetch does not slow down
+    /// PREPARE and COMMIT. [`Ballot::opened`] fetches the findings of a rejecting vote at once, because people want to
+    /// see them early.
     fn fetch_approval_findings(&self, coordinator: &Coordinator) {
         let approvals = coordinator.votes().map(Signed::record);
         approvals.filter(|vote| vote.verdict == VoteVerdict::Approve).for_each(|vote| self.fetch_findings(vote));
@@ -445,18 +452,20 @@ impl<E: Engine> Ballot<E> {
                 self.steps_or_note("sentinel", steps)
             }
             Input::Voter(from, request, Response::Silent) => {
-                // For a sheet or package the coordinator has its own time limit.
+                // Silence after a packet counts as a refusal. For a sheet or package, the coordinator has its own time
+                // limit.
                 if matches!(request, Request::Packet(_)) {
                     let refusal = Refusal::InsufficientQuorum;
                     return coordinator.handle_refusal(&from, request, refusal, now);
                 }
                 Vec::new()
             }
-            Input::Voter(from, request, Response::Refused(refusal, opened)) => {
+            Input::Voter(from, request, Response::Refused(refusal, opened_sheet)) => {
                 tracing::warn!({ INTENT_ID } = %self.digest, verifier = %from, %refusal, "a verifier refused");
                 self.context.progress.voter_refused(&self.digest, &from, refusal);
-                let opened = opened.and_then(|it| SealSheetV1::from_canonical(&it).ok());
-                match (request, opened) {
+                // A verifier that has already opened its vote for another sheet sends that sheet with its refusal.
+                let opened_sheet = opened_sheet.and_then(|it| SealSheetV1::from_canonical(&it).ok());
+                match (request, opened_sheet) {
                     (Request::Sheet(_), Some(sheet)) => coordinator.handle_other_sheet(&from, sheet, now),
                     _ => coordinator.handle_refusal(&from, request, refusal, now),
                 }
@@ -467,6 +476,7 @@ impl<E: Engine> Ballot<E> {
         }
     }
 
+    /// Decodes a verifier's seal, opened vote or signature share, and passes it to the coordinator.
     fn handle_answer(
         &self,
         coordinator: &mut Coordinator,

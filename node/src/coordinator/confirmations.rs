@@ -1,4 +1,7 @@
-//! Asks the verifiers to confirm that an intent lands the change that persons have approved, and names all its owners.
+//! Collects the verifiers' signed *confirmations* for an intent that persons decide.
+//!
+//! A confirmation says that the intent lands the change that persons have approved, and that the intent lists all
+//! owners of the changed paths. `approvals` puts the confirmations into the command that decides the intent.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +16,10 @@ use super::PartyClients;
 use super::parties::Response;
 use crate::context::NodeContext;
 
-/// The confirmations that the intent needs, which is none without a review or owned paths. `None` if there are too few.
+/// Returns the confirmations that the intent needs, or `None` if too few verifiers confirm.
+///
+/// The list is empty if no confirmation is needed, because the intent uses no review and is not a landing in a
+/// repository with owned paths.
 pub(super) async fn collect<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
@@ -38,6 +44,7 @@ pub(super) async fn collect<E: Engine>(
     }
     let mut confirmations = Vec::new();
     let mut domains = BTreeSet::new();
+    // The verifiers that have not objected, including the silent ones.
     let mut willing = verifiers.len() as u64;
     while let Some((verifier, response)) = answers.next().await {
         let Response::Answer(bytes) = response else { continue };
@@ -48,6 +55,7 @@ pub(super) async fn collect<E: Engine>(
             confirmations.push(signed.envelope().clone());
             domains.insert(&verifier.failure_domain);
         } else if let Ok(findings) = FindingsV1::from_canonical(&bytes) {
+            // A verifier that objects sends its findings in place of a confirmation.
             context.progress.advised(&digest, verifier, &findings);
             willing -= 1;
         }
@@ -58,6 +66,7 @@ pub(super) async fn collect<E: Engine>(
     context
         .progress
         .note(&digest, "too few verifiers have confirmed that the commit is the approved change, with its owners");
+    // Give up only if the objections rule out a quorum. Otherwise the coordinator tries again later.
     if willing < spec.quorum_threshold {
         context.progress.abstained(&digest, Refusal::CandidateMismatch);
     }

@@ -1,10 +1,11 @@
-//! Finds the landings that the verifiers can fetch before their ballots. Pure.
+//! Computes the *hints* that tell the verifiers to fetch the commit and evidence of a landing before its ballot. Pure.
 //!
-//! A hint is due when a landing is requested, when a check of it begins, and when its checks have passed. A hint only
-//! saves time, so a lost one is not repeated.
+//! The coordinator sends a hint when a landing is requested, when one of its checks begins, and when all its checks
+//! have passed. A hint only saves time, so a lost hint is not repeated.
 //!
-//! A git gate can send a pack with the commit of a request, and another with its receipts. The leader forwards each pack
-//! as a hint. It then leaves out its own hints about requests and receipts, which would start a needless fetch.
+//! A git gate can send the data itself, in a *pack*: one with the commit of a request, and another with its receipts.
+//! The leader forwards each pack as a hint. For such a repository, the leader omits its own hints about requests and
+//! receipts, because they would start a needless fetch.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +15,10 @@ use redlatch_proto::v1;
 use redlatch_types::records::LandPayload;
 use redlatch_types::{Digest, Name};
 
-/// Most hints at once. A new leader has seen nothing yet, so all open work is due.
+/// Most hints at once. The limit matters for a new leader, to which all open work looks new.
 const HINTS_MAX: usize = 8;
 
-/// What this leader has seen last.
+/// The open work at the previous call of `take_due`.
 #[derive(Default)]
 pub(super) struct Hints {
     /// Ids of the landing requests.
@@ -27,7 +28,8 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    /// The hints about what has changed since the last call. The gates of the repositories in `packed` send packs.
+    /// Returns the hints for what has changed since the last call. `packed` lists the repositories whose git gates send
+    /// packs.
     pub(super) fn take_due(&mut self, authority: &Authority, packed: &BTreeSet<Name>) -> Vec<v1::PrefetchRequest> {
         let is_packed = |land: &LandPayload| packed.contains(&land.resource.repository);
         let is_queued = |land: &LandPayload| authority.queue.iter().any(|it| it.landing().as_ref() == Some(land));
@@ -42,6 +44,7 @@ impl Hints {
             let land = &job.request.land;
             match job.result {
                 None => authority.open_check(job).map(|_| hint(land, &[])),
+                // The git gate sends the receipts in a pack.
                 Some(_) if is_packed(land) && is_queued(land) => None,
                 Some(_) => passed_receipts(authority, land).map(|it| hint(land, &it)),
             }
@@ -53,7 +56,8 @@ impl Hints {
     }
 }
 
-/// The receipts of a landing, once all its checks have passed. So one fetch brings them all.
+/// Returns the digests of a landing's receipts. `None` until all its checks have passed, so that one fetch gets all
+/// receipts.
 fn passed_receipts(authority: &Authority, land: &LandPayload) -> Option<Vec<Digest>> {
     let jobs = authority.checks.values().filter(|it| it.request.land == *land);
     jobs.map(|job| job.result.as_ref().filter(|it| it.has_passed).map(|it| it.receipt.evidence_digest())).collect()
@@ -68,7 +72,8 @@ fn hint(land: &LandPayload, evidence: &[Digest]) -> v1::PrefetchRequest {
     }
 }
 
-/// The hint that names the content of a pack. `None` unless a git gate of its repository has signed the pack.
+/// Returns a hint for the commit and evidence in a pack. `None` unless a git gate of that repository has signed the
+/// pack.
 pub(crate) fn hint_about_pack(authority: &Authority, signed: &SignedPack) -> Option<v1::PrefetchRequest> {
     let governance = authority.governance.as_ref()?;
     if !signed.is_from_gate(governance.subject_by_key(signed.key())?, governance.scope().organism_id) {

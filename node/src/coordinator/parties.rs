@@ -1,6 +1,8 @@
-//! The clients for the verifiers and the sentinel. The coordinator uses them for decisions.
-//! `witnesses` uses them for heads of the journal: each verifier is also a witness that cosigns
-//! heads.
+//! The gRPC clients with which a node calls the verifiers and the sentinel, which are called *parties* here.
+//!
+//! The coordinator uses the clients for decisions. The module `witnesses` uses them too, because each verifier is also
+//! a witness that cosigns heads of the journal. A *probe* is a short call that tests whether a party is reachable, and
+//! fetches its report about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -25,9 +27,10 @@ use redlatch_types::{Canonical, Digest, Envelope, Name, Refusal, VerifierId};
 const READ_DEADLINE: Duration = Duration::from_secs(2);
 /// Time limit for a verifier's answer, if its evaluators need no more than usual.
 const VOTER_DEADLINE: Duration = Duration::from_secs(40);
-/// How long an answer about health waits for the verifiers that are asked again.
+/// How long `party_reports` waits for the verifiers that it asks again.
 const RECHECK_DEADLINE: Duration = Duration::from_millis(500);
-/// How long a probe counts. A follower probes only during an outage, and must not repeat that as a later leader.
+/// How long the result of a probe is kept. A follower probes only during an outage, and must not report those old
+/// results if it becomes the leader later.
 const PROBE_AGE_MAX: Duration = Duration::from_secs(15);
 /// The time that a verifier usually gives its evaluators.
 const EVALUATION_USUAL: Duration = Duration::from_secs(20);
@@ -44,8 +47,8 @@ type SentinelConnection = client_type!(SentinelClient);
 pub(super) enum Response {
     /// Canonical bytes of its answer.
     Answer(Vec<u8>),
-    /// A refusal. If the verifier has already opened its vote for another sheet of seals, also that
-    /// sheet.
+    /// A refusal. If the verifier has already opened its vote for another sheet of seals, the second part has the bytes
+    /// of that sheet.
     Refused(Refusal, Option<Vec<u8>>),
     /// The verifier was not reached, or is not ready.
     Silent,
@@ -101,15 +104,15 @@ pub(crate) struct PartyClients {
     extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
     /// The last probe of each party.
     reports: Mutex<BTreeMap<Party, Probe>>,
-    /// The repositories whose gates have sent this node a pack.
+    /// The repositories whose git gates have sent this node a pack. See `hints`.
     packed: Mutex<BTreeSet<Name>>,
 }
 
 /// What the probes of a party have shown.
 struct Probe {
-    /// What the party has said last about itself. An open RED stays in it while the party is silent.
+    /// The party's last report about itself. It is kept while the party is silent, so an open RED stays visible.
     report: v1::PartyReport,
-    /// Since when all probes fail.
+    /// Since when all probes have failed. `None` if the last probe has reached the party.
     unreached_since: Option<Monotonic>,
     /// When the last probe has ended.
     at: Monotonic,
@@ -125,9 +128,9 @@ impl Probe {
 struct VerifierLinks {
     address: String,
     client: VerifierConnection,
-    /// A probe never waits behind ballots on this one.
+    /// A separate connection for probes, so that a probe never waits behind ballots.
     probe: Link,
-    /// The build that it has reported last. `None` before its first answer.
+    /// The build that the verifier has reported last. `None` before its first answer.
     build_id: Option<String>,
 }
 
@@ -150,7 +153,7 @@ impl VerifierLinks {
 struct SentinelLinks {
     address: String,
     verdicts: Link,
-    /// A probe never waits behind verdicts on this one.
+    /// A separate connection for probes, so that a probe never waits behind verdicts.
     probe: Link,
 }
 
@@ -178,7 +181,7 @@ impl PartyClients {
         roster: &RosterV1,
         addresses: &PartyAddresses,
     ) -> Result<PartyClients, TransportError> {
-        // A replacement may have a name that the current roster does not contain.
+        // Keep every configured verifier, because the current roster may not yet contain the name of a replacement.
         let verifiers = addresses.verifiers.iter();
         let verifiers = verifiers.map(|(name, address)| VerifierLinks::new(dialer, name, address));
         let sentinel = addresses.sentinel.as_ref().map(|it| SentinelLinks::new(dialer, roster, it)).transpose()?;
@@ -195,7 +198,8 @@ impl PartyClients {
         })
     }
 
-    /// Calls the sentinel and the verifiers of this roster from now on, and forgets the others.
+    /// Updates the clients for a new roster: adds clients for new parties and changed addresses, and drops the clients
+    /// of verifiers that have left.
     pub(crate) fn follow(&self, roster: &RosterV1) {
         if let Some(links) = self.sentinel().as_mut()
             && links.probe.peer().name != roster.sentinel.name.as_str()
@@ -261,8 +265,10 @@ impl PartyClients {
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
     }
 
-    /// Whether a party answers a probe, or has answered in a ballot meanwhile. An overloaded party is slow for every
-    /// leader, so it must not make the lead go round.
+    /// Probes a party, and records the result. Returns whether the party is reachable.
+    ///
+    /// A party that misses the probe still counts as reachable if it has just answered in a ballot. An overloaded party
+    /// is slow for every leader, so it must not cause the leadership to pass from node to node.
     pub(crate) async fn reaches(&self, party: &Party) -> bool {
         let probe = match party {
             Party::Sentinel => self.sentinel_probe(),
@@ -308,8 +314,10 @@ impl PartyClients {
         reports
     }
 
-    /// What the leader's probes have shown. A verifier is asked now if it was never asked or was not ready, so that an
-    /// organism is green as soon as it works.
+    /// Returns each party's report from the leader's latest probes.
+    ///
+    /// First asks each verifier that has no recent report, or has answered that it is not ready. So the organism's
+    /// status turns green as soon as the organism works.
     pub(crate) async fn party_reports(&self) -> Vec<v1::PartyReport> {
         let is_due = |id: &VerifierId| {
             let reports = self.reports();
@@ -337,6 +345,7 @@ impl PartyClients {
         listed.collect()
     }
 
+    /// Stores what a verifier's answer to `key` says: its build, its report, and how much extra time it needs.
     fn note_key_response(&self, verifier: &VerifierId, answer: &v1::KeyResponse) {
         if let Some(links) = self.verifiers().get_mut(verifier) {
             links.build_id = Some(answer.build_id.clone());
@@ -395,7 +404,8 @@ impl PartyClients {
         }
     }
 
-    /// Asks a verifier for advice on an intent that persons decide. An answer has its findings.
+    /// Asks a verifier for advice on an intent that persons decide. An answer contains the verifier's findings, or its
+    /// signed confirmation if the request asks for one.
     pub(super) async fn advise(&self, verifier: &VerifierId, request: v1::AdviseRequest) -> Response {
         use v1::advise_response::Result as Advice;
         use v1::voter_answer::Result as Wire;
@@ -418,17 +428,17 @@ impl PartyClients {
             let mut hint = hint.clone();
             let call = async move {
                 let answer = client.prefetch(hint.clone()).await;
-                // Release 1.0.0 refuses a field that it does not know.
+                // A verifier of release 1.0.0 refuses the unknown field `pack`, so repeat the hint without it.
                 if answer.is_err_and(|it| it.code() == tonic::Code::InvalidArgument) && hint.pack.take().is_some() {
                     let _ = client.prefetch(hint).await;
                 }
             };
-            // A verifier that is down, or has no such call, fetches in its ballot.
+            // Failures are ignored. A verifier that is down, or too old for this call, fetches during the ballot.
             world::spawn(async move { world::timeout(READ_DEADLINE, call).await.is_ok() });
         }
     }
 
-    /// Sends all verifiers a hint with a pack from a gate of this repository.
+    /// Sends all verifiers a hint that carries a pack, and remembers that the git gate of this repository sends packs.
     pub(crate) fn forward_pack(&self, repository: &Name, hint: &v1::PrefetchRequest) {
         self.packed().insert(repository.clone());
         self.prefetch(hint);
@@ -462,7 +472,7 @@ impl PartyClients {
         self.sentinel().as_ref().map(|it| it.verdicts.clone())
     }
 
-    /// Asks a verifier to open its vote for a sheet that was decided without it.
+    /// Asks a verifier to open its vote after the ballot was decided without that vote.
     async fn open_late(&self, verifier: &VerifierId, sheet: &SealSheetV1) -> Option<Envelope> {
         let mut client = self.client(verifier)?;
         let request = v1::OpenRequest { sheet: sheet.to_canonical() };

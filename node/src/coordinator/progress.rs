@@ -1,8 +1,8 @@
-//! What the coordinator remembers of each decision for people: the votes or the advice of the
+//! Records the progress of each decision, so that the leader can show it to people: the votes or the advice of the
 //! verifiers, their reasons, and what the decision waits for.
 //!
-//! No decision depends on it. It is bounded, and deleted when this node stops leading. A vote first
-//! arrives as a seal, which hides it, and is opened later. Only opened votes are shown.
+//! No decision depends on these records. They are limited in number, and deleted when this node stops leading. A vote
+//! first arrives as a seal, which hides it, and is opened later. Only opened votes are shown.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,9 +28,10 @@ struct DecisionRecord {
     votes: BTreeMap<VerifierId, v1::ProgressVote>,
     /// What verifiers found about an intent that persons decide.
     advice: BTreeMap<VerifierId, v1::Advice>,
+    /// The sentinel's verdict. Empty until the sentinel has answered.
     verdict: String,
     verdict_reason: String,
-    /// The current obstacle.
+    /// What currently keeps the intent from its next step.
     refusal: Option<Refusal>,
     /// Whether the ballot has ended without a decision.
     over: bool,
@@ -87,7 +88,7 @@ impl Progress {
         });
     }
 
-    /// Records the state of each verifier, because too few can vote.
+    /// Records the status of each verifier, after the ballot has found that too few of them can vote.
     pub(super) fn verifiers_not_ready(&self, digest: &IntentDigest, statuses: &BTreeMap<VerifierId, VerifierStatus>) {
         for (verifier, status) in statuses {
             let word = match status {
@@ -138,7 +139,7 @@ impl Progress {
     }
 
     /// Records the findings of an opened vote. Does nothing if the record was deleted meanwhile,
-    /// because a new record would lack the votes, and would hide those of the journal.
+    /// because a new record would have no votes, and would be shown in place of the votes in the journal.
     pub(crate) fn record_findings(&self, digest: &IntentDigest, findings: &FindingsV1) {
         let mut records = self.lock();
         let record = records.by_intent.get_mut(digest);
@@ -180,7 +181,7 @@ impl Progress {
         });
     }
 
-    /// Records an obstacle that may pass.
+    /// Records an obstacle that may be temporary, with a note for people.
     pub(super) fn waiting(&self, digest: &IntentDigest, refusal: Refusal, note: &str) {
         self.change(digest, |it| {
             it.refusal = Some(refusal);
@@ -249,7 +250,7 @@ fn note_once(record: &mut DecisionRecord, note: &str) {
     }
 }
 
-/// Findings in the form for people.
+/// Converts findings into the messages that are shown to people.
 fn finding_lines(findings: &FindingsV1) -> Vec<v1::ProgressFinding> {
     let line = |finding: &FindingV1| v1::ProgressFinding {
         evaluator: finding.evaluator.to_string(),
@@ -259,7 +260,8 @@ fn finding_lines(findings: &FindingsV1) -> Vec<v1::ProgressFinding> {
     findings.findings.iter().map(line).collect()
 }
 
-/// A counted vote of a journaled decision, with its findings if a verifier still has them.
+/// Describes a vote that has counted in a decision in the journal. `findings` is present if the verifier still has
+/// them.
 pub(crate) fn counted_vote(vote: &CountedVote, findings: Option<&FindingsV1>) -> v1::ProgressVote {
     v1::ProgressVote {
         verifier: vote.verifier_id.to_string(),
@@ -272,7 +274,7 @@ pub(crate) fn counted_vote(vote: &CountedVote, findings: Option<&FindingsV1>) ->
     }
 }
 
-/// A vote that was still sealed at the decision. `vote` is present if the verifier has opened it
+/// Describes a vote that was still sealed at the decision. `vote` is present if the verifier has opened it
 /// since.
 pub(crate) fn unopened_vote(
     verifier: &RosterVerifier,

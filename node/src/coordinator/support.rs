@@ -1,11 +1,11 @@
-//! Persons' approvals and gates' receipts that callers send for a decision. The coordinator puts
-//! them into the command that decides the intent. Pure.
+//! Keeps the *support* that callers send for an undecided intent: approvals of persons, and gate receipts (signed
+//! results of commands). The coordinator puts them into the command that decides the intent. Pure.
 //!
 //! The node stores an approval only if the journal would accept it now, and a receipt only if the
-//! intent names it as evidence. So forged ones displace nothing. The node deletes them when it
-//! stops leading. Callers who wait for a decision send them again.
+//! intent names it as evidence. So forgeries cannot crowd out valid support. The node deletes all support when it
+//! stops leading, and callers who wait for a decision send theirs again.
 //!
-//! From the feature level on at which the journal records approvals, this node keeps receipts only.
+//! At higher feature levels the journal records approvals itself. This node then keeps only receipts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub(crate) struct Support {
 /// The approvals and receipts for one intent.
 #[derive(Debug, Default)]
 struct Evidence {
-    /// Each with the person who approved.
+    /// The approvals by their challenge, each with the person who has approved.
     approvals: BTreeMap<ChallengeId, (SubjectId, SignedApproval)>,
     receipts: BTreeMap<Digest, Envelope>,
 }
@@ -59,7 +59,7 @@ impl Support {
     /// # Errors
     /// - [`Refusal::UnknownIntent`] if the intent is not frozen here.
     /// - [`Refusal::WrongVariant`] if no policy decides the intent.
-    /// - [`Refusal::CandidateMismatch`] if the intent does not name a receipt.
+    /// - [`Refusal::CandidateMismatch`] if one of the receipts is not among the intent's evidence.
     /// - [`Refusal::NotCanonical`] or [`Refusal::BadSignature`] for an invalid receipt.
     /// - [`Refusal::LimitExceeded`] if there is no room.
     pub(crate) fn add_receipts(
@@ -73,9 +73,10 @@ impl Support {
         if live.intent.required_authority_variant != AuthorityVariant::Policy {
             return Err(Refusal::WrongVariant);
         }
-        let room = self.intents.contains_key(&intent) || self.intents.len() < INTENTS_MAX;
-        let bounded = receipts.len() <= POLICY_RECEIPTS_MAX && receipts.iter().all(|it| it.len() <= RECEIPT_BYTES_MAX);
-        if !room || !bounded {
+        let has_room = self.intents.contains_key(&intent) || self.intents.len() < INTENTS_MAX;
+        let is_within_limits =
+            receipts.len() <= POLICY_RECEIPTS_MAX && receipts.iter().all(|it| it.len() <= RECEIPT_BYTES_MAX);
+        if !has_room || !is_within_limits {
             return Err(Refusal::LimitExceeded);
         }
         let mut valid = BTreeMap::new();
@@ -98,7 +99,9 @@ impl Support {
         if authority.records_approvals() { authority.approvals_of(*intent).count() } else { self.persons(intent) }
     }
 
-    /// Number of persons who have approved a live intent. A decision uses the approvals up, and they were enough.
+    /// Number of persons who have approved a live intent.
+    ///
+    /// For a decided intent this returns the required number, because the decision has consumed the approvals.
     pub(crate) fn approvals_given(&self, authority: &Authority, intent: &IntentDigest) -> u64 {
         let is_decided = authority.intents.get(intent).is_some_and(|it| it.stage != IntentStage::Frozen);
         if is_decided { authority.approvals_needed(*intent) } else { self.approvers(authority, intent) as u64 }

@@ -1,14 +1,14 @@
-//! The files of a quarantine, in the data folder.
+//! Writes, reads and removes the files that put a node's store in quarantine. They are in the node's data folder:
 //!
 //! ```text
 //!   db/quarantined      the mark: cause, time and reason, one on each line
-//!   stale-rejoin        exists while `rejoin = true` is older than the quarantine
-//!   quarantine/ID/db    the evidence: a copy of the store with its mark, whose digest is the ID
+//!   stale-rejoin        exists if `rejoin = true` was already set when the quarantine began
+//!   quarantine/ID/db    the evidence: a copy of the store with its mark; ID is from the mark's digest
 //! ```
 //!
-//! The store stays in its place, so that no build takes the disk for a new one, and a recovery can read it. The mark is
-//! inside the store, so a restore or the return of the right disk ends the quarantine. Each step can be repeated after
-//! a crash.
+//! The store stays in its place, so that no build of the node mistakes the disk for a new one, and so that a recovery
+//! can read the store. The mark is inside the store, so restoring the store or putting the right disk back ends the
+//! quarantine. Each step can be repeated after a crash.
 
 use std::fs::{self, File};
 use std::io;
@@ -29,7 +29,7 @@ const EVIDENCE_FOLDER: &str = "quarantine";
 const STALE_REJOIN_FILE: &str = "stale-rejoin";
 const ID_DIGITS: usize = 12;
 
-/// Puts the store of this data folder in quarantine. `rejoin` is the setting of the process with the finding.
+/// Puts the store of this data folder in quarantine. `rejoin` is the value of that setting when the fault was found.
 pub(super) fn mark(data: &Path, finding: &Finding, rejoin: bool) -> Result<(), FileError> {
     if rejoin {
         file::replace_file(&data.join(STALE_REJOIN_FILE), &[], Access::Private)?;
@@ -38,7 +38,7 @@ pub(super) fn mark(data: &Path, finding: &Finding, rejoin: bool) -> Result<(), F
     file::replace_file(&data.join(DB_FOLDER).join(MARK_FILE), text.as_bytes(), Access::Private)
 }
 
-/// A store with a mark. No other process can open or restore it meanwhile.
+/// A store with a mark. While this value exists, no other process can open or restore the store.
 #[derive(Debug)]
 pub(super) struct MarkedStore {
     data: PathBuf,
@@ -49,7 +49,8 @@ pub(super) struct MarkedStore {
 }
 
 impl MarkedStore {
-    /// `None` if the store has no mark. A damaged mark counts too.
+    /// Reads the mark, and locks the store. `None` if there is no mark. A mark without a known cause means
+    /// `Cause::Damaged`.
     pub(super) fn find(data: &Path) -> Result<Option<MarkedStore>, Failure> {
         let Some(mark) = file::read_if_exists(&data.join(DB_FOLDER).join(MARK_FILE))? else {
             return Ok(None);
@@ -67,8 +68,10 @@ impl MarkedStore {
         }))
     }
 
-    /// Whether the setting `rejoin` of this start ends the quarantine. A setting from before the finding is no operator's
-    /// answer. It counts only after a start without it.
+    /// Whether the setting `rejoin` of this start ends the quarantine.
+    ///
+    /// If `rejoin = true` was set before the fault was found, it is *stale*: it is not an operator's answer to the
+    /// fault. The setting then counts only after the node has been started once without it.
     pub(super) fn is_answered_by(&self, rejoin: bool) -> Result<bool, FileError> {
         let stale = self.data.join(STALE_REJOIN_FILE);
         let is_stale = file::read_if_exists(&stale)?.is_some();
@@ -97,8 +100,10 @@ impl MarkedStore {
         file::sync_folder(&self.data.join(EVIDENCE_FOLDER))
     }
 
-    /// Ends the quarantine. The store records that it has lost data before the mark goes. So the node can only return as
-    /// a learner, even if no peer remembers more of it.
+    /// Ends the quarantine.
+    ///
+    /// Before the quarantine's mark is removed, `cut_log_mark` records inside the store that data may be lost. So the
+    /// node can only return as a learner, even if no peer notices the loss.
     pub(super) fn end(self) -> Result<(), Failure> {
         self.keep_evidence()?;
         let store = self.data.join(DB_FOLDER);
@@ -109,7 +114,8 @@ impl MarkedStore {
         let engine = match RocksEngine::open_cutting(&self.data, RocksOptions::default(), &cut_log_mark()) {
             Ok(engine) => engine,
             Err(fault) => {
-                // The store may have more damage than the mark says. Then the next attempt must empty it.
+                // The store may have more damage than the mark says. Rewrite the mark, so that the next attempt empties
+                // the store.
                 let failure = unusable(fault);
                 if let Some(finding) = Finding::of(&failure) {
                     let rejoin = false;
@@ -125,7 +131,8 @@ impl MarkedStore {
     }
 }
 
-/// RocksDB never changes a table, so a link is as good as a copy, and takes no space.
+/// Copies the files of a store. Table files are hard-linked where possible: RocksDB never changes a table, so a link is
+/// as good as a copy, and takes no space.
 fn copy_store(store: &Path, copy: &Path) -> io::Result<()> {
     for entry in fs::read_dir(store)? {
         let name = entry?.file_name();

@@ -1,5 +1,6 @@
-//! Takes a real process into quarantine and out of it. The process replaces itself each time and keeps its id, so it needs
-//! no supervisor.
+//! Takes the program `redlatch-node` into quarantine and out of it. The simulator does not use this module.
+//!
+//! Each time, the process replaces itself with `exec` and keeps its process id, so no supervisor has to restart it.
 
 use std::future::Future;
 use std::os::unix::process::CommandExt;
@@ -23,7 +24,8 @@ pub struct QuarantinedProcess {
 }
 
 impl QuarantinedProcess {
-    /// `None` if the node may open its store.
+    /// Starts the quarantine if the store is marked. Returns `None` if the node may start normally, because the store
+    /// has no mark, or because the setting `rejoin` has ended the quarantine.
     pub(crate) async fn start(
         config: &NodeConfig,
         credentials: &Credentials,
@@ -45,7 +47,7 @@ impl QuarantinedProcess {
         Ok(Some(QuarantinedProcess { quarantine, store }))
     }
 
-    /// Runs until `stop` resolves. Does not return if an operator ends the quarantine.
+    /// Runs until `stop` resolves. If an operator ends the quarantine first, restarts the process.
     pub(crate) async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         let QuarantinedProcess { quarantine, store } = self;
         let is_ended_by_operator = quarantine.run(stop).await?;
@@ -59,7 +61,8 @@ impl QuarantinedProcess {
     }
 }
 
-/// Goes into quarantine if `failure` is a finding and the configuration allows it. Then it does not return.
+/// Marks the store and restarts the process in quarantine, if `failure` shows a fault of the data and the configuration
+/// allows a quarantine. Otherwise, or if that fails, returns the failure with which the process must exit.
 pub(crate) fn enter_or_exit(config: &NodeConfig, failure: StartFailure) -> Failure {
     if let Some(finding) = Finding::of(&failure).filter(|_| config.quarantine) {
         tracing::error!("this node goes into quarantine: {}", finding.reason);

@@ -1,7 +1,7 @@
 //! Refuses the calls of revoked subjects.
 //!
-//! A revoked gate may still have to undo effects and to report outcomes. It keeps the calls that this
-//! work needs, and never the stream of the journal.
+//! A revoked gate may still have to undo effects and to report outcomes. So it may still make the calls that this
+//! work needs, but it may never stream the journal.
 
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::authority::{EffectStage, TransactionStage};
@@ -16,11 +16,11 @@ use tonic::Status;
 /// Who may make a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
-    /// No revoked subject.
+    /// Every caller that is not revoked.
     Enrolled,
     /// Also a revoked gate, while it has an effect or a rollback to finish.
     Finishing,
-    /// Also a revoked gate, which finds out by these calls whether it has any.
+    /// Also any revoked gate. The gate needs these calls to find out whether it has work to finish.
     AnyGate,
 }
 
@@ -62,8 +62,10 @@ pub(super) fn has_rollback(authority: &Authority, executor: &str) -> bool {
     authority.rollbacks.values().any(|it| !it.is_done() && it.order.executor_subject_id.as_str() == executor)
 }
 
-/// The access to one leaf. A revoked gate gets only the leaves of an action whose digest it knows. By positions or numbers
-/// it could read the whole journal.
+/// Returns the access that is needed to read one leaf.
+///
+/// A revoked gate may read only the leaves of an action, and must ask by the action's digest. If it could ask by
+/// position or number, it could read the whole journal.
 pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
     let Some(At::IndexKey(key)) = leaf.and_then(|it| it.at.as_ref()) else {
         return Access::Enrolled;

@@ -1,4 +1,7 @@
-//! The leader's answers about named checks: the jobs and results of a commit, and the next job of a runner.
+//! Answers three calls that only the leader can answer, because only the leader knows who runs which job.
+//!
+//! `checks` lists the check jobs and results of a commit. `work` gives a runner, worker or reviewer its next job.
+//! `crew` lists the workers and reviewers. A *try* is one run of a check.
 
 use std::time::Duration;
 
@@ -24,8 +27,11 @@ use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
 const RESULTS_MAX: usize = 128;
 /// Most jobs that a runner names in one call.
 const NAMED_JOBS_MAX: usize = 1_024;
-/// How long the call of an idle runner waits for a job, unless the runner allows more. After 300 ms it would ask another
-/// node too. A longer wait also looks for a job this often, because the lease of another runner can end.
+/// How long the call of an idle runner waits for a job, unless the runner allows a longer wait. It is below the 300 ms
+/// after which the runner would also ask another node.
+///
+/// During a longer wait, the leader looks for a job at this interval, because another runner's lease can end without a
+/// new journal entry.
 const JOB_WAIT: Duration = Duration::from_millis(200);
 /// Most bytes of what a worker or reviewer announces, with its log.
 const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
@@ -48,8 +54,8 @@ pub(super) fn checks<E: Engine>(
     let jobs = context.raft.read(|state| {
         let all = state.authority.checks.values();
         let dispatch = context.dispatch();
-        let own = all.filter(|it| it.request.land.candidate_digest() == candidate);
-        own.map(|it| listed(&state.authority, &dispatch, it)).collect()
+        let of_candidate = all.filter(|it| it.request.land.candidate_digest() == candidate);
+        of_candidate.map(|it| listed(&state.authority, &dispatch, it)).collect()
     });
     let (results, is_cut) = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
     Ok(v1::ChecksResponse {
@@ -66,6 +72,7 @@ pub(super) fn checks<E: Engine>(
     })
 }
 
+/// Describes one job. It is `void` if it can no longer be run, or if its passing result no longer counts.
 fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::CheckJob {
     let governance = authority.governance.as_ref();
     let check = governance.and_then(|it| it.requested_check(&job.request));
@@ -117,8 +124,10 @@ pub(super) fn results<E: Engine>(
     Ok((results, is_cut))
 }
 
-/// The positions of the latest `max` leaves from `key(0)` to `key(0xff)`, ascending, and whether there are earlier ones.
-/// The index is in the order of digests, so this reads all positions first.
+/// Finds the leaves whose index keys lie between `key(0)` and `key(0xff)`. Returns the positions of the latest `max` of
+/// them in ascending order, and whether earlier leaves were left out.
+///
+/// The index is sorted by digest and not by position, so this has to read all positions first.
 pub(super) fn latest<E: Engine>(
     context: &NodeContext<E>,
     key: impl Fn(u8) -> Vec<u8>,
@@ -130,7 +139,8 @@ pub(super) fn latest<E: Engine>(
     Ok((latest, !positions.is_empty()))
 }
 
-/// The next job of a runner. The call of an idle runner waits for one, so that a check begins with its request.
+/// The next job of a runner. The call of an idle runner waits for a job, so that a check begins as soon as it is
+/// requested.
 pub(super) async fn work<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
@@ -144,13 +154,17 @@ pub(super) async fn work<E: Engine>(
         applied.borrow_and_update();
         let answer = work_now(context, caller, request.clone())?;
         if answer.job.is_some() {
-            // The caller now asks any node for the job's receipt. A follower would first wait for the leader's witnesses.
+            // Ask the witnesses to cosign at once. The caller will next ask any node for the job's receipt, and a
+            // follower would first wait for the leader to collect these cosignatures.
             context.raft.cosigner().needs_witnesses(applied.borrow().size);
         }
-        let left = allowed_wait.max(JOB_WAIT).saturating_sub(begun.elapsed());
-        let may_wait = is_idle && answer.job.is_none() && !left.is_zero();
+        let time_left = allowed_wait.max(JOB_WAIT).saturating_sub(begun.elapsed());
+        let may_wait = is_idle && answer.job.is_none() && !time_left.is_zero();
+        // Look again after the next applied entry. After a timeout, look again only if more waiting time remains.
         let looks_again = may_wait
-            && world::timeout(left.min(JOB_WAIT), applied.changed()).await.map_or(left > JOB_WAIT, |it| it.is_ok());
+            && world::timeout(time_left.min(JOB_WAIT), applied.changed())
+                .await
+                .map_or(time_left > JOB_WAIT, |it| it.is_ok());
         if !looks_again {
             return Ok(answer);
         }
@@ -191,10 +205,12 @@ fn work_now<E: Engine>(
     answer.ok_or_else(|| NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)))
 }
 
-/// The workers and reviewers. A log shows code, so only persons, operators and the repository's subjects get it.
+/// Lists the workers and reviewers, with their logs about the current run.
+///
+/// A log can show code, so only persons, operators and subjects with the scope of the run's repository get the logs.
 pub(super) fn crew<E: Engine>(context: &NodeContext<E>, caller: &PeerIdentity) -> Result<v1::CrewResponse, Status> {
     check_leads(context)?;
-    let readable = context.raft.read(|state| {
+    let readable_run = context.raft.read(|state| {
         let authority = &state.authority;
         let subject = authority.governance.as_ref()?.enrolled(&caller.name.parse().ok()?)?;
         let run = authority.mission(authority.mission_in_slot()?)?.work.run.as_ref()?;
@@ -202,9 +218,10 @@ pub(super) fn crew<E: Engine>(context: &NodeContext<E>, caller: &PeerIdentity) -
             || subject.scopes.contains(&run.terms.branch.repository);
         (may_read && !caller.role.is_fixed()).then(|| run.clone())
     });
-    Ok(v1::CrewResponse { members: context.dispatch().crew(readable.as_ref()) })
+    Ok(v1::CrewResponse { members: context.dispatch().crew(readable_run.as_ref()) })
 }
 
+/// Fails with a pointer to the leader, unless this node leads.
 pub(super) fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {
     if context.raft.leads() {
         return Ok(());

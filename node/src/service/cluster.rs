@@ -1,4 +1,4 @@
-//! Describes a node to people, as `redlatch status` shows it. On request with a digest of the
+//! Describes a node to people, as `redlatch status` shows it. On request, the answer includes a digest of the
 //! applied state, so that people can compare nodes.
 //!
 //! The answer comes from this node alone and may be stale. It does not say whether a stop covers an
@@ -28,7 +28,7 @@ use crate::view;
 const COPY_PAUSE_FACTOR: u32 = 20;
 
 /// The last computed digest of the applied state. A call holds the lock while it computes a new
-/// one. So the state is copied once at a time, and not at all while the journal does not grow.
+/// one. So only one copy of the state is made at a time, and no copy is made while the journal does not grow.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StateDigestCache(Arc<Mutex<Option<CachedDigest>>>);
 
@@ -143,8 +143,8 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
     context.raft.read(|state| with_state(response, &state.authority))
 }
 
-/// What operators must do about the disk of a node. After a recovery they can forget a host, and
-/// then the restored ones wait for it.
+/// What operators must do about the disk of a node. Also names the nodes for which a restored node waits, because
+/// operators can forget to restore a host during a recovery.
 fn disk_note<E: Engine>(context: &NodeContext<E>, metrics: &RaftMetrics) -> String {
     let note = context.disk_note(metrics);
     let waits_for = context.raft.unconfirmed_by();
@@ -158,7 +158,7 @@ fn disk_note<E: Engine>(context: &NodeContext<E>, metrics: &RaftMetrics) -> Stri
     if note.is_empty() { waits } else { format!("{waits}; {note}") }
 }
 
-/// Adds what the applied state says.
+/// Fills in the members of the answer that come from the applied state.
 fn with_state(mut response: v1::ClusterResponse, authority: &Authority) -> v1::ClusterResponse {
     let count = |len: usize| u64::try_from(len).unwrap_or(u64::MAX);
     response.stops = view::describe_stops(authority);
@@ -178,8 +178,9 @@ fn with_state(mut response: v1::ClusterResponse, authority: &Authority) -> v1::C
         response.roster_epoch = governance.roster.roster_epoch.0;
         response.constitution_epoch = governance.constitution.constitution_epoch.0;
         response.feature_level = governance.feature_level;
-        let tested = authority.stop_path_age_ms(0).is_some();
-        response.stop_path_proven_at_ms = tested.then_some(authority.stop_path_proven_at);
+        // Only the presence of an age matters here, so any time will do as the argument.
+        let is_stop_path_tested = authority.stop_path_age_ms(0).is_some();
+        response.stop_path_proven_at_ms = is_stop_path_tested.then_some(authority.stop_path_proven_at);
     }
     response
 }

@@ -1,6 +1,9 @@
-//! Tells persons how the checks and the earlier intents of a commit have ended. Otherwise an agent
-//! could ask them about a commit that has failed, or that verifiers or other persons have rejected. Also
-//! tells them why the work that it repeats was refused.
+//! Writes notes on the history of a commit, for the persons who must decide its landing. `progress` adds them to its
+//! answer.
+//!
+//! The notes say how the commit's checks and earlier intents have ended. Without them, an agent could ask persons to
+//! approve a commit and hide that it has failed, or that verifiers or other persons have rejected it. If the landing
+//! repeats refused work, a note also says why that work was refused.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,8 @@ use crate::answer;
 /// Most intents of one commit that are read.
 const INTENTS_MAX: usize = 32;
 
-/// One line for each earlier intent without a decision, if persons have to decide this landing.
+/// Returns one note for each check of the commit, for each of its earlier intents without a decision, and for refused
+/// work that it repeats. Empty unless the intent is a landing that waits for persons.
 pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Result<Vec<String>, Status> {
     let landing = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
@@ -46,7 +50,8 @@ pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) 
     notes().map_err(|fault| answer::storage_status(&fault))
 }
 
-/// Who has refused the work that a landing repeats, and why. `None` if another note says it, or if it is unknown.
+/// Says who has refused the work that a landing repeats, and why. `None` if another note already says so, or if the
+/// reason is unknown.
 fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDeclineV1) -> Result<Option<String>, StorageFault> {
     let Some(intent) = refused.decliner_optional.as_ref().map(|it| it.intent_digest) else {
         return Ok(None);
@@ -84,14 +89,16 @@ fn reason_of_rollback<E: Engine>(context: &NodeContext<E>, intent: IntentDigest)
     Ok(record.and_then(|it| RedVerdictV1::from_canonical(&it.red_verdict.0).ok()).map(|it| it.reason))
 }
 
+/// The event that the journal's index has under this key.
 fn found<E: Engine>(context: &NodeContext<E>, key: &IndexKey) -> Result<Option<Event>, StorageFault> {
     event(context, context.raft.find(&key.to_bytes())?)
 }
 
+/// The notes on a commit's checks, and on its intents other than `current_intent`.
 fn of_candidate<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
-    own: &IntentDigest,
+    current_intent: &IntentDigest,
 ) -> Result<Vec<String>, StorageFault> {
     let key = |byte| IndexKey::Candidate(candidate, IntentDigest(Digest([byte; 32]))).to_bytes();
     let (freezes, is_cut) = checks::latest(context, key, INTENTS_MAX)?;
@@ -101,7 +108,7 @@ fn of_candidate<E: Engine>(
     }
     for position in freezes {
         if let Some(Event::Frozen(digest, _, intent, _)) = event(context, Some(position))?
-            && digest != *own
+            && digest != *current_intent
             && let Some(end) = end_of(context, digest, intent.required_authority_variant)?
         {
             let short = &digest.to_string()[..12];
@@ -135,7 +142,9 @@ fn check_notes<E: Engine>(context: &NodeContext<E>, candidate: Digest) -> Result
     Ok(last.into_iter().map(note).collect())
 }
 
-/// How an intent stands. `None` if it was decided, or if a change of the organism voided it unjudged.
+/// Says why an intent has no decision: who has rejected, declined or withdrawn it, or that it is not approved.
+///
+/// `None` if the intent was decided, or if a change of the organism has voided it before anyone objected.
 fn end_of<E: Engine>(
     context: &NodeContext<E>,
     intent: IntentDigest,
@@ -160,6 +169,7 @@ fn end_of<E: Engine>(
     }
     match event(context, find(IndexKey::Ended(intent))?)? {
         Some(Event::Declined(_, person, reason)) => {
+            // The decline that has ended the intent may already be in the list. Show it once, at the end.
             let last = format!("declined by {person}: {reason}");
             parts.retain(|it| *it != last);
             parts.push(last);

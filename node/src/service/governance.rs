@@ -1,4 +1,5 @@
-//! Answers which rules and parties are in force, and which feature level this build supports.
+//! Answers the calls that ask which rules and parties are in force, which evidence an action needs, and which feature
+//! level this build supports.
 
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
@@ -20,8 +21,8 @@ pub(super) async fn governance<E: Engine>(
     read::read_point(context).await?;
     let in_force = context.raft.read(|state| match access::revoked(&state.authority, caller) {
         // A revoked gate learns only that it is revoked.
-        Some(own) => {
-            Some(v1::GovernanceResponse { subjects: vec![own.to_canonical()], ..v1::GovernanceResponse::default() })
+        Some(subject) => {
+            Some(v1::GovernanceResponse { subjects: vec![subject.to_canonical()], ..v1::GovernanceResponse::default() })
         }
         None => view::in_force(&state.authority),
     });
@@ -42,7 +43,7 @@ fn no_genesis() -> Status {
     NoAnswer::Unavailable.status("the journal has no genesis yet; try again later")
 }
 
-/// This node's signed statement which feature level its build supports. Operators collect one from
+/// This node's signed statement of the feature level that its build supports. Operators collect one from
 /// each node before they raise the organism's level.
 pub(super) fn feature<E: Engine>(context: &NodeContext<E>, role: Role) -> Result<v1::FeatureResponse, Status> {
     if role != Role::Operator {

@@ -1,8 +1,8 @@
-//! Lists the intents that are not over, for people and for the tools that wait for them.
+//! Lists the intents that have not ended, for people and for the tools that wait for them.
 //!
 //! The answer comes from the applied state of this node alone, which may be behind, and has no
-//! proof. A person's tool proves an intent before the person decides. As long as the journal does
-//! not record approvals, only the leader answers, because only it knows them.
+//! proof. So a person's tool verifies an intent itself before the person decides. At feature levels at which the
+//! journal does not record approvals, only the leader answers, because only the leader knows the approvals.
 
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
@@ -12,7 +12,7 @@ use tonic::Status;
 use super::NodeContext;
 use crate::view;
 
-/// A page of the intents that are not over.
+/// A page of the intents that have not ended.
 pub(super) fn intents<E: Engine>(context: &NodeContext<E>, after: &[u8]) -> Result<v1::IntentsResponse, Status> {
     let records_approvals = context.raft.read(|state| state.authority.records_approvals());
     if !records_approvals && !context.raft.leads() {

@@ -81,7 +81,7 @@ impl<E: Engine> LeafStream<E> {
             .raft
             .leaves(self.next, self.next.saturating_add(LEAVES_PER_READ))
             .map_err(|fault| answer::storage_status(&fault))?;
-        // After the read, so that no leaf after a revocation is sent.
+        // Check the access after the read, so that the caller gets no leaf that follows its own revocation.
         if !self.caller.role.is_fixed() {
             self.context.raft.read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
         }

@@ -1,6 +1,6 @@
 //! Lists the missions that have not ended, for agents, runners and people.
 //!
-//! The answer is the claim of this node. Texts are not in the state: callers read them from the
+//! The answer has no proof. The state holds only the digests of a mission's texts: callers read the texts from the
 //! leaves of the mission's events, and compare them with the digests in this answer.
 
 use redlatch_journal::Authority;
@@ -12,26 +12,26 @@ use tonic::Status;
 
 use super::{NodeContext, read};
 
-/// The live missions, or the one that the request names.
+/// Summarizes all live missions. If the request names a mission, returns only that mission, with its full state.
 pub(super) async fn missions<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::MissionsRequest,
 ) -> Result<v1::MissionsResponse, Status> {
     read::read_point(context).await?;
-    let one = request.mission.map(MissionNumber);
-    Ok(context.raft.read(|state| listed(&state.authority, one)))
+    let requested = request.mission.map(MissionNumber);
+    Ok(context.raft.read(|state| listed(&state.authority, requested)))
 }
 
-fn listed(authority: &Authority, one: Option<MissionNumber>) -> v1::MissionsResponse {
+fn listed(authority: &Authority, requested: Option<MissionNumber>) -> v1::MissionsResponse {
     let Some(missions) = &authority.missions else {
         return v1::MissionsResponse::default();
     };
     let live = missions.live.iter();
-    let asked = live.filter(|(number, _)| one.is_none_or(|it| it == **number));
+    let asked = live.filter(|(number, _)| requested.is_none_or(|it| it == **number));
     v1::MissionsResponse {
         missions: asked
             .map(|(number, mission)| v1::LiveMission {
-                state: match one {
+                state: match requested {
                     Some(_) => mission.to_canonical(),
                     None => Vec::new(),
                 },
@@ -48,7 +48,7 @@ fn listed(authority: &Authority, one: Option<MissionNumber>) -> v1::MissionsResp
 fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mission: &Mission) -> v1::LiveMission {
     let next = authority.mission_next_act(number);
     let stopped_by = authority.mission_stopped_by(number);
-    let waiting = missions.queue.iter().position(|it| *it == number);
+    let place_in_queue = missions.queue.iter().position(|it| *it == number);
     let proven = mission.proofs.iter().flatten();
     v1::LiveMission {
         mission: number.0,
@@ -57,7 +57,7 @@ fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mi
         next: next.map_or("", |it| it.word()).to_owned(),
         stopped_by: stopped_by.map_or("", |it| it.code()).to_owned(),
         has_slot: missions.slot == Some(number),
-        queue: waiting.map_or(0, |before| count(before + 1)),
+        queue: place_in_queue.map_or(0, |before| count(before + 1)),
         steps: count(mission.proofs.len()),
         proven: count(proven.count()),
         state: Vec::new(),

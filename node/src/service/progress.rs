@@ -1,4 +1,4 @@
-//! The progress of a decision, for people and for clients that wait.
+//! Answers the call `Progress`: how far the decision on an intent has got. It serves people, and clients that wait.
 //!
 //! ```text
 //!   decided     any node answers: votes from the journal, findings (the reasons) from the verifiers
@@ -50,6 +50,7 @@ pub(super) async fn progress<E: Engine>(
     };
     let remembered = context.progress.of(&intent).filter(|_| context.raft.leads());
     let decision = decision(context, &intent)?;
+    // Prefer what this leader's coordinator remembers. Otherwise rebuild the votes from the decision in the journal.
     let mut progress = match (remembered, decision) {
         (Some(remembered), Some(_)) => with_all_findings(context, &intent, remembered).await,
         (Some(remembered), None) => remembered,
@@ -67,8 +68,8 @@ pub(super) async fn progress<E: Engine>(
     Ok(progress)
 }
 
-/// How many approvals or receipts an undecided intent has. `None` if a quorum decides, or if the
-/// intent is void.
+/// A note that says how many approvals an undecided intent still needs, or how many gate receipts it has. `None` if a
+/// quorum decides, if the intent has enough approvals, or if it is decided or void.
 fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
     let (variant, required, kind) = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
@@ -142,8 +143,8 @@ fn decision<E: Engine>(
     }))
 }
 
-/// Adds the reasons for the opened votes of a decision that this leader has not fetched yet. If a
-/// verifier does not answer in time, the next request asks it again.
+/// Fetches the findings that are still missing for the opened votes of a decision, and returns the updated progress.
+/// If a verifier does not answer in time, the next request asks it again.
 async fn with_all_findings<E: Engine>(
     context: &NodeContext<E>,
     intent: &IntentDigest,
@@ -156,7 +157,7 @@ async fn with_all_findings<E: Engine>(
     let Some(parties) = context.parties.get() else {
         return remembered;
     };
-    // Record the findings of each verifier at once, so that a silent verifier hides no others.
+    // Fetch and record each verifier's findings separately, so that a silent verifier does not hold back the others.
     let fetches = missing.chunks(1).map(|vote| async move {
         for findings in parties.fetch_all_findings(vote).await.values() {
             context.progress.record_findings(intent, findings);

@@ -4,12 +4,13 @@
 //!   leader ◀─ asks for work ─ pull ─▶ worker: prove the job ─▶ fetch ─▶ sandbox ─▶ log, receipt ─▶ gate, journal
 //! ```
 //!
-//! It also runs the gates of releases. Under an evidence rule it counts cases: see `measure`.
+//! It also runs the gates of releases. If the constitution has an evidence rule, the runner also counts the cases in
+//! each agent's track record: see `measure`.
 //!
-//! With the key of an agent, the same program is the worker or the reviewer of runs: see `agent`.
+//! When it is started with the key of an agent, the same program serves as a worker or as a reviewer: see `agent`.
 //!
-//! The runner listens only inside its sandboxes: see `proxy`. It must not decide a landing, and must not run a command
-//! outside the sandbox.
+//! The runner listens for connections only inside its sandboxes: see `proxy`. The runner must not decide a landing, and
+//! must not run a command outside the sandbox.
 
 #![forbid(unsafe_code)]
 

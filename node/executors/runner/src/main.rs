@@ -1,4 +1,5 @@
-//! The program `redlatch-runner`. The simulated world starts the runner from the library.
+//! The program `redlatch-runner`. The simulator (`madsim`) starts the runner from the library, so `main` is empty in
+//! that build.
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {

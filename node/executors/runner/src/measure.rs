@@ -1,4 +1,11 @@
-//! Follows the journal under an evidence rule. This needs no slot, so a long check delays no measurement and no demotion.
+//! Measures the track records of agents, if the constitution's evidence rule lists this runner.
+//!
+//! The runner follows the journal, and counts each agent's good and bad actions. It answers each request for
+//! a *measurement*, which is such a count for one *cohort* (the set of actions to be measured). It also reports agents
+//! with too many errors to the sentinel, so that they are demoted.
+//!
+//! `worker` starts this loop as a background task. The loop takes no job slot, so a long check delays neither a
+//! measurement nor a demotion.
 
 use std::sync::Once;
 use std::time::Duration;
@@ -13,9 +20,9 @@ use tokio::sync::{Mutex, watch};
 
 /// Pause between two reads of the journal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest pause of a runner that the rule does not list.
+/// The shortest pause between two rounds while the evidence rule does not list this runner.
 const UNLISTED_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause until a request that the leader has named is looked for again.
+/// Pause before the journal is read again, if it does not yet show the request that the leader's job refers to.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often the sentinel is asked whether it would accept a report.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
@@ -33,7 +40,7 @@ pub struct Measuring {
 }
 
 impl Measuring {
-    /// Reads nothing yet.
+    /// Registers the readiness condition and the gauge. Does not read the journal yet.
     pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<Measuring, Failure> {
         let condition = diagnostics.readiness.condition("measuring", "");
         condition.met();
@@ -50,7 +57,9 @@ impl Measuring {
         })
     }
 
-    /// Answers a request now. The leader ends this job if the request is replaced.
+    /// Runs the job for one request: waits until the journal shows the request, and then answers the open requests.
+    ///
+    /// The loop needs no time limit, because the leader ends this job if the request is replaced.
     pub(crate) async fn answer(&self, cohort: Digest, request: EventId) -> Result<(), Failure> {
         loop {
             let mut measurer = self.measurer.lock().await;
@@ -62,7 +71,9 @@ impl Measuring {
         }
     }
 
-    /// Reports errors and answers requests. Never returns. After a failure the runner stays ready for its checks.
+    /// Reports agents with too many errors and answers requests, round after round. Never returns.
+    ///
+    /// A failed round only adds a note to the readiness condition, so the runner stays ready for its checks.
     pub(crate) async fn follow(&self, mut rules: watch::Receiver<Option<InForce>>) {
         let mut probed_at = None;
         let mut has_failed = false;
@@ -81,7 +92,7 @@ impl Measuring {
             self.failing.set(usize::from(has_failed));
             if round.is_ok_and(|is_listed| !is_listed) {
                 world::sleep(UNLISTED_INTERVAL).await;
-                // Fails only while the runner stops.
+                // Sleep until the rule lists this runner. The wait fails only while the runner shuts down.
                 let _ = rules.wait_for(|it| it.as_ref().is_some_and(|it| self.is_listed_in(it))).await;
             } else {
                 world::sleep(world::poll_pause(POLL_INTERVAL)).await;
@@ -94,7 +105,9 @@ impl Measuring {
         rule.is_some_and(|rule| rule.runners.iter().any(|it| it.as_str() == self.runner))
     }
 
-    /// Returns whether the rule lists this runner.
+    /// Reads the new leaves, reports agents with too many errors, and answers the open requests.
+    ///
+    /// Returns whether the evidence rule lists this runner. If it does not, nothing is reported or answered.
     async fn round(&self, probed_at: &mut Option<Monotonic>) -> Result<bool, Failure> {
         let mut measurer = self.measurer.lock().await;
         if !measurer.catch_up().await? {

@@ -1,4 +1,7 @@
-//! A language model that reviews in place of a program. It has no tools, and reads only what it is sent.
+//! Asks a language model for a review. A reviewer uses this if `reviewer.model` is configured in place of a program.
+//!
+//! The model has no tools, and reads only the text that it is sent. Its calls do not pass the sandbox's proxy, but they
+//! use the proxy's `Meter`, so the same budget and token limit apply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +51,7 @@ impl Model {
         Ok(Model { provider, config: config.clone() })
     }
 
-    /// The host that sees the code.
+    /// The provider's host, which receives the code under review.
     pub fn host(&self) -> String {
         // `new` has checked the URL.
         self.config.host().unwrap_or_default()
@@ -62,7 +65,7 @@ impl Model {
         self.ask_within(instructions, data, &Meter::new(None), Price::default()).await
     }
 
-    /// Like [`Model::ask`]. Each try counts like a call through the proxy.
+    /// Like [`Model::ask`]. Each HTTP request, also a retry, is charged to `meter` like a call through the proxy.
     pub(crate) async fn ask_within(
         &self,
         instructions: &str,
@@ -89,17 +92,20 @@ impl Model {
         world::timeout(deadline, answer).await.map_err(|_| "the model has not answered within `deadline_ms`")?
     }
 
+    /// Sends one HTTP request. Reserves its maximum cost first, and then corrects the charge from the answer.
     async fn send(&self, body: Vec<u8>, meter: &Arc<Meter>, price: Price) -> Result<Exchange, String> {
         let host = endpoint::parse_all(&[self.host()]).map_err(|it| it.to_string())?;
         let maximum = Tokens::at_most(body.len(), self.config.output_tokens_max);
         let mut charge = meter.admit(host, maximum, price).await.map_err(|it| it.to_string())?;
         let exchange = self.provider.send(body).await?;
         let kind = if self.config.api == Api::Anthropic { ApiKind::Anthropic } else { ApiKind::OpenAi };
-        if exchange.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
+        let costs_nothing = exchange.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16()));
+        if costs_nothing {
             charge.waive();
         } else if let Ok(answer) = &exchange {
-            let mut reader = TokenReader::new(kind, false, can_refuse(answer.status().as_u16(), false));
-            // The answer is no stream, so its body is the reader's only and last part.
+            let is_stream = false;
+            let mut reader = TokenReader::new(kind, is_stream, can_refuse(answer.status().as_u16(), is_stream));
+            // The answer is not streamed, so the whole body is pushed as the last part.
             charge.correct(reader.push(answer.body(), true));
         }
         Ok(exchange)

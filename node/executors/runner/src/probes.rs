@@ -1,4 +1,6 @@
-//! Probes the repositories of this runner's checks, and reports the results to the nodes.
+//! Tests regularly whether this runner can fetch the repositories of its checks, and reports faults to the nodes.
+//!
+//! One such test is a *probe*. `worker` starts the loop as a background task.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,9 @@ use redlatch_service::diagnostics::{Faults, Probe};
 use redlatch_types::Name;
 use tokio::sync::Notify;
 
-/// Never returns. `job_failed` starts the next round early. Only the probe counts, because a request can make a job fail.
+/// Probes and reports for ever. `job_failed` starts the next round of probes early.
+///
+/// A failed job is not itself reported as a fault, because a bad request can also make a job fail.
 pub(crate) async fn run(client: &Client, job_failed: &Notify) {
     let faults = Faults::default();
     futures::future::join(probe(client, &faults, job_failed), report(client, &faults)).await;
@@ -30,7 +34,7 @@ async fn probe(client: &Client, faults: &Faults, job_failed: &Notify) {
             };
             faults.note(&repository, Probe::Git, result);
         }
-        // The timeout is the usual case.
+        // Wait for the rest of the pause, or until a job fails. The timeout is the usual case, and is no error.
         let _ = world::timeout(faults.pause(count).saturating_sub(Faults::RETRY_PAUSE), job_failed.notified()).await;
     }
 }
@@ -42,16 +46,17 @@ async fn report(client: &Client, faults: &Faults) {
     }
 }
 
-/// The repositories in which a check names this runner, each with its path or URL.
+/// The repositories that have a check for this runner, each with its path or URL (`None` if no address is known).
 async fn addresses(client: &Client) -> Result<BTreeMap<String, Option<String>>, Failure> {
     let rules = client.for_call().await?.in_force().await?;
-    let own = client.credentials().identity().name.clone();
-    let checks = rules.constitution.checks.iter().filter(|check| check.runners.iter().any(|it| it.as_str() == own));
+    let runner_name = client.credentials().identity().name.clone();
+    let checks =
+        rules.constitution.checks.iter().filter(|check| check.runners.iter().any(|it| it.as_str() == runner_name));
     Ok(checks.map(|it| (it.repository.to_string(), address_of(client, &rules, &it.repository))).collect())
 }
 
 /// The path or URL of a repository, from the runner's configuration or else from the journal.
 pub(crate) fn address_of(client: &Client, rules: &InForce, repository: &Name) -> Option<String> {
-    let added = rules.repositories.iter().find(|it| it.name == *repository).map(|it| it.url.as_str());
-    client.config().address_of(repository.as_str()).or(added).map(str::to_owned)
+    let in_journal = rules.repositories.iter().find(|it| it.name == *repository).map(|it| it.url.as_str());
+    client.config().address_of(repository.as_str()).or(in_journal).map(str::to_owned)
 }

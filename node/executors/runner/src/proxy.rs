@@ -1,13 +1,18 @@
-//! The only way out of a sandbox: one proxy for each start of a program.
+//! The HTTP proxy that is a sandboxed program's only way to the network. Each start of a program gets its own proxy.
+//!
+//! The proxy serves two kinds of requests. It connects the program to the *listed* hosts, which are those that the
+//! program may reach. And it forwards calls to a language model: it adds the provider's API key, and counts the tokens.
 //!
 //! ```text
 //!   program ─▶ socket ─┬─ CONNECT, http://… ─▶ listed? ─▶ address ─▶ journal ─▶ tunnel
 //!                      └─ a model's route ───▶ request ─▶ maximum ─▶ journal ─▶ key ─▶ provider ─▶ tokens
 //! ```
 //!
-//! - `address`, `request`, `tokens` and `variables` decide, and are pure.
-//! - `meter` counts, and gets the journal's permission. `allowance` keeps a service's count of tokens on its disk.
-//! - `tunnel` connects to listed hosts at the address that wins the `race`, and `upstream` calls the provider.
+//! - `address`, `request`, `tokens` and `variables` hold the rules, and do no I/O.
+//! - `meter` counts hosts, tokens and cost, and gets the journal's permission for them.
+//! - `allowance` keeps a service's count of tokens on its disk.
+//! - `tunnel` connects to listed hosts, and `race` chooses among the addresses of a host.
+//! - `upstream` calls the provider.
 //!
 //! The proxy must not intercept TLS, and must not give the key to the program.
 
@@ -59,7 +64,8 @@ const CONNECTIONS_MAX: usize = 128;
 /// Pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Takes work that goes on after its answer has begun. The work ends with the task of its connection.
+/// A queue for work that continues after the response has begun, such as copying the bytes of a tunnel. The work runs
+/// in the task of its connection, and ends with that task.
 type Background = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
 
 /// What one program may reach.
@@ -67,13 +73,13 @@ pub(crate) struct Proxy {
     pub(crate) hosts: BTreeSet<Endpoint>,
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) upstream: Option<Arc<Upstream>>,
-    /// Whether persons have confirmed the provider's own tools.
+    /// Whether persons have allowed tools that run at the provider, such as a web search.
     pub(crate) has_fetch_tools: bool,
     pub(crate) meter: Arc<Meter>,
 }
 
 impl Proxy {
-    /// A proxy without a provider, which reports to no journal. Takes the hosts as persons type them.
+    /// Creates a proxy that has no provider, and does not report to the journal. Each host is `name` or `name:port`.
     pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<Dialer>) -> Proxy {
         Proxy {
             hosts: hosts.into_iter().filter_map(|it| it.parse().ok()).collect(),
@@ -89,7 +95,10 @@ impl Proxy {
         self.meter.traffic()
     }
 
-    /// Adds the variables that lead a program here. Its own servers, also under the name of its `machine`, need no proxy.
+    /// Adds the environment variables that make a program use this proxy.
+    ///
+    /// The program bypasses the proxy for servers that it has started itself, also if it addresses them by the host
+    /// name `machine`.
     pub(crate) fn add_variables(&self, variables: &mut BTreeMap<String, String>, machine: Option<&str>) {
         let listed = self.hosts.iter().filter(|it| !self.is_provider(it)).map(Endpoint::host);
         variables::add(variables, &Vec::from_iter(listed), machine);
@@ -122,18 +131,19 @@ impl Proxy {
         }
     }
 
+    /// Answers one request. A request for another host is passed on, and one for the proxy itself is a model call.
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
         background: Background,
     ) -> Result<Response<Body>, Infallible> {
-        let is_own = request.uri().authority().is_none_or(|it| it.as_str() == ADDRESS.to_string());
-        if !is_own {
+        let is_for_proxy = request.uri().authority().is_none_or(|it| it.as_str() == ADDRESS.to_string());
+        if !is_for_proxy {
             return Ok(self.connect(request, &background).await.unwrap_or_else(|it| self.refuse(&it)));
         } else if request.method() != Method::CONNECT {
             return self.call_model(request).await;
         }
-        // Some clients ask for a tunnel to every URL, also to that of the proxy.
+        // Some clients ask for a tunnel to every URL, even to the proxy itself. Serve model calls inside that tunnel.
         let _ = background.unbounded_send(Box::pin(async move {
             if let Ok(tunnel) = hyper::upgrade::on(request).await {
                 let service = service_fn(move |request| Arc::clone(&self).call_model(request));
@@ -144,13 +154,15 @@ impl Proxy {
     }
 
     async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-        // Programs probe their base URL with other methods. That is worth no line in the log.
+        // Only a POST is a model call. Programs probe their base URL with other methods, so this refusal is not logged.
         let Some(upstream) = self.upstream.as_ref().filter(|_| request.method() == Method::POST) else {
             return Ok(Denial::Route(request.uri().path().to_owned()).response());
         };
         Ok(upstream.call(request, self.has_fetch_tools, &self.meter).await.unwrap_or_else(|it| self.refuse(&it)))
     }
 
+    /// Opens a tunnel to a listed host, or forwards a plain HTTP request to it. Records the host as contacted or
+    /// refused.
     async fn connect(&self, request: Request<Incoming>, background: &Background) -> Result<Response<Body>, Denial> {
         let uri = request.uri();
         let is_tunnel = request.method() == Method::CONNECT;
@@ -175,6 +187,7 @@ impl Proxy {
         Ok(response)
     }
 
+    /// Notes the denial for the program's log, and returns the error response.
     fn refuse(&self, denial: &Denial) -> Response<Body> {
         self.meter.note(denial);
         denial.response()

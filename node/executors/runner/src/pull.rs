@@ -1,4 +1,7 @@
-//! Asks the leader for jobs, and runs each in a task of its own until it ends or needs no result any more.
+//! The main loop of a runner, worker or reviewer: polls the leader for jobs, and runs each job in a task of its own.
+//!
+//! Each poll lists the running jobs, which renews their lease at the leader. A job is cancelled when the leader no
+//! longer needs its result. A *duty* is a job of a worker or reviewer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,17 +16,17 @@ use redlatch_service::diagnostics::{Condition, Counter, CounterName, Diagnostics
 use redlatch_types::Digest;
 use redlatch_types::records::DutyKind;
 
-/// Pause between two calls.
+/// Pause between two calls to the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time limit of a call. It is shorter than the leader's lease.
 const CALL_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a job is left to other runners after it has ended here without a result.
 const SKIP_TIME: Duration = Duration::from_secs(45);
-/// The same for a duty whose repeat starts no program.
+/// Replaces `SKIP_TIME` for a duty that can be repeated without starting a program again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// How long a worker or reviewer goes on without a leader. It cannot learn of a RED meanwhile.
+/// How long a worker or reviewer continues its duty while no leader answers. Without a leader it cannot learn of a RED.
 const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
-/// Most jobs that are skipped at a time.
+/// Most skipped jobs that one call to the leader lists.
 const SKIPPED_MAX: usize = 512;
 
 /// Jobs that have ended: passed, failed, cancelled by a stop or a change, or unreported and left to other runners.
@@ -47,7 +50,8 @@ pub trait Worker: Send + Sync + 'static {
         false
     }
 
-    /// Runs a job and reports its result. Returns whether it has passed, or why the journal has no result.
+    /// Runs a job and reports its result. Returns whether the job has passed. An error says why no result has reached
+    /// the journal.
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>>;
 }
 
@@ -80,8 +84,9 @@ pub struct Pull {
     running: BTreeMap<Vec<u8>, Job>,
     /// The jobs that have ended without a result, and until when they are skipped.
     skipped: BTreeMap<Vec<u8>, Monotonic>,
-    /// The running jobs that needed no result, by the last answer.
+    /// The running jobs whose result is no longer needed, according to the leader's previous answer.
     ended: BTreeSet<Vec<u8>>,
+    /// Whether the leader's previous answer said that another process asks for work under this runner's name.
     has_namesake: bool,
     leader: Condition,
     running_count: Gauge,
@@ -92,7 +97,7 @@ pub struct Pull {
 }
 
 impl Pull {
-    /// A loop that runs at most `slots` jobs at a time. `instance` is a random value of this process.
+    /// A loop that runs at most `slots` jobs at a time. `instance` is a random id of this process.
     pub fn new(worker: Arc<dyn Worker>, slots: usize, instance: Digest, diagnostics: &Diagnostics) -> Pull {
         let metrics = &diagnostics.metrics;
         let jobs = |end| metrics.counter(JOBS, "Jobs that have ended on this runner", &[("end", end)]);
@@ -113,7 +118,7 @@ impl Pull {
         }
     }
 
-    /// Runs until it is dropped. Checks go on while no leader answers.
+    /// Runs until it is dropped. While no leader answers, checks continue, but duties end after `DISCONNECTED_MAX`.
     pub async fn run(mut self) {
         let mut answered_at = Monotonic::now();
         loop {
@@ -133,7 +138,7 @@ impl Pull {
             match self.worker.nodes().await.work(request, CALL_DEADLINE).await {
                 Ok(answer) => {
                     answered_at = Monotonic::now();
-                    self.take(answer);
+                    self.handle_answer(answer);
                 }
                 Err(error) if has_duties && answered_at.elapsed() >= DISCONNECTED_MAX => {
                     tracing::warn!(%error, "ended the running duty, because no leader answers");
@@ -143,12 +148,14 @@ impl Pull {
                 Err(error) => self.leader.unmet(error.to_string()),
             }
             self.running_count.set(self.running.len());
-            // The leader lets the call of an idle runner wait for a job. That time counts as the pause.
+            // The leader delays its answer to an idle runner while it waits for a job. Subtract that time from the
+            // pause.
             let waited = if self.running.is_empty() { asked_at.elapsed() } else { Duration::ZERO };
             world::sleep(POLL_INTERVAL.saturating_sub(waited)).await;
         }
     }
 
+    /// Removes and counts the jobs whose tasks have finished. A job without a result is skipped for a while.
     async fn collect_ended(&mut self) {
         self.skipped.retain(|_, until| Monotonic::now() < *until);
         let ended: Vec<_> = self.running.extract_if(.., |_, job| job.task.is_finished()).collect();
@@ -165,13 +172,15 @@ impl Pull {
         }
     }
 
-    fn take(&mut self, answer: v1::WorkResponse) {
+    /// Cancels the jobs that the leader has ended, and starts the new job if a slot is free.
+    fn handle_answer(&mut self, answer: v1::WorkResponse) {
         self.leader.met();
         if answer.has_namesake && !self.has_namesake {
             tracing::warn!("another process has asked for work under this runner's name; both get jobs");
         }
         self.has_namesake = answer.has_namesake;
-        // A job that has just reported its result is no longer open either. It gets one more round to end by itself.
+        // Cancel a job only if two answers in a row list it as ended. The leader also lists a job that has just
+        // reported its result, and such a job gets one more round to finish by itself.
         let ended: BTreeSet<_> = answer.ended.into_iter().collect();
         for id in ended.intersection(&self.ended) {
             if self.running.get(id).is_some_and(|it| !it.task.is_finished()) {

@@ -1,4 +1,8 @@
-//! Connects the runner to the shell that all processes share.
+//! Starts and stops `redlatch-runner`.
+//!
+//! The *shell* is the frame that all of redlatch's services share: command line, configuration, logs and diagnostics.
+//! This module implements the shell's `Service` for the runner. If a provider is configured, the process becomes a
+//! worker or reviewer. Otherwise it runs checks.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -50,6 +54,7 @@ pub fn main() -> std::process::ExitCode {
 
 struct Runner;
 
+/// What the runner has read and checked before it starts.
 struct Files {
     genesis: GenesisV1,
     credentials: Credentials,
@@ -59,15 +64,17 @@ struct Files {
 
 struct Process {
     pull: Pull,
-    /// Each job holds the worker until the job has ended.
+    /// Each running job holds a strong reference to the worker. So the count tells a stopping runner when all jobs have
+    /// ended.
     worker: Weak<dyn Worker>,
-    /// What the process does between its jobs.
+    /// The background work that runs beside the jobs.
     upkeep: BoxFuture<'static, ()>,
     build_watch: BoxFuture<'static, ()>,
     _data: DataFolder,
 }
 
-/// Keeps the alarm about this build up to date. Never returns.
+/// Regularly compares this executable's build with the builds that the roster lists, and updates the alarm. Never
+/// returns.
 async fn watch_build(client: Client, alarm: BuildAlarm) {
     loop {
         if let Some(warning) = client.for_call().await.ok().and_then(|it| alarm.update(it.rosters().roster())) {
@@ -114,6 +121,7 @@ impl Service for Runner {
             return usage(format!("the certificate is that of {}, and not of {name}", identity.short()));
         }
         keys::load_key(&config.signing_key)?;
+        // The secrets that no sandboxed command may be able to read.
         let mut hidden = vec![config.signing_key.as_path(), &config.tls.key, &config.data];
         for (name, ci) in &config.ci {
             let invalid = |it: Failure| Failure::new(ExitCode::Usage, format!("`ci.{name}`: {}", it.text));
@@ -121,13 +129,13 @@ impl Service for Runner {
             hidden.push(&ci.token_file);
         }
         hidden.extend(provider.iter().filter_map(ProviderSetup::key_file));
-        // Only checks the addresses. The sandbox makes its own dialer.
+        // This only validates the addresses. The sandbox creates its own dialer later.
         Dialer::new(&config.sandbox.private_addresses)?;
         let isolation = Isolation::find(&config.sandbox, &hidden)?;
         // Without isolation, a coding agent could read every key of a development organism, and send it away.
-        let is_required = genesis.kind == OrganismKind::Production
+        let needs_isolation = genesis.kind == OrganismKind::Production
             || provider.iter().any(|it| it.needs_network() || it.needs_proxy());
-        if is_required && let Isolation::None(reason) = &isolation {
+        if needs_isolation && let Isolation::None(reason) = &isolation {
             return Err(
                 Failure::new(ExitCode::Usage, format!("checks cannot be isolated: {reason}")).hint(Isolation::remedy())
             );
@@ -165,7 +173,7 @@ impl Service for Runner {
         sandbox.network |= files.provider.as_ref().is_some_and(ProviderSetup::needs_network);
         sandbox.network &= !files.provider.as_ref().is_some_and(ProviderSetup::needs_proxy);
         let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
-        // The duties of a run follow each other.
+        // A worker or reviewer has one slot, because the duties of a run must be done one after the other.
         let slots = if files.provider.is_some() { 1 } else { config.slots };
         let client = Client::of_files(config.client(), files.genesis, files.credentials).map_err(of_client)?;
         let build_watch = Box::pin(watch_build(client.clone(), BuildAlarm::new(&diagnostics)));
@@ -191,7 +199,7 @@ impl Service for Runner {
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
-        // The leader gives the running jobs to other runners.
+        // A stop aborts the running jobs. The leader then gives them to other runners.
         tokio::select! {
             biased;
             () = stop => {}
@@ -199,7 +207,8 @@ impl Service for Runner {
             () = process.upkeep => {}
             () = process.build_watch => {}
         }
-        // An aborted job can still wait for git. Its next timer would panic if the runtime had ended by then.
+        // Wait until all jobs are gone. An aborted job may still be waiting for git, and its next timer would panic if
+        // the runtime had shut down by then.
         while process.worker.strong_count() > 0 {
             world::sleep(STOP_POLL_INTERVAL).await;
         }

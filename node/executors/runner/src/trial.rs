@@ -1,4 +1,7 @@
-//! `redlatch-runner try FILE`: the trial of a check, which `redlatch dev` and `redlatch propose check --try` start.
+//! `redlatch-runner try FILE`: tries out a check in the sandbox, and prints the result without reporting it to the
+//! journal.
+//!
+//! `redlatch dev` and `redlatch propose check --try` write the request into FILE, and start this command.
 
 use std::io::Write;
 use std::path::Path;
@@ -11,6 +14,7 @@ use redlatch_client::trial::{self, Request};
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckV1, ProtectionV1};
 
+/// Converts a failure of the client library into the failure type of the services.
 pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
     Failure { code: failure.code, text: failure.text, hint: failure.hint }
 }

@@ -1,4 +1,11 @@
-//! The jobs of the real process, and the filling of its caches.
+//! Runs the jobs that `pull` gets for a runner: checks, claims of missions, measurements, and gates and builds of
+//! releases.
+//!
+//! In this file, *worker* means an implementation of `pull::Worker`, and not the service that runs a coding agent.
+//!
+//! While no job runs, the runner prepares for later jobs. An *early fetch* gets the history of a repository before its
+//! first check. A *fill* runs a passed check again after its commit has landed, and keeps the home folder as that
+//! check's cache. Only landed commits fill caches, so an unapproved commit cannot influence later checks.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -31,15 +38,15 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(60);
 const FETCH_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 /// How often an idle runner looks whether a passed commit has landed.
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a runner looks for a stop while a check with hosts fills its cache.
+/// How often the runner checks for a stop while it fills the cache of a check that may reach hosts.
 const STOP_INTERVAL: Duration = Duration::from_millis(500);
-/// Most caches. The one whose check has passed least recently is dropped first.
+/// Most caches that are kept. The cache whose check has passed least recently is dropped first.
 const CACHES_MAX: usize = 16;
-/// How long a job may take besides its command. After that another runner gets it.
+/// How long a job may take in addition to its commands. After that the job fails here, and another runner gets it.
 const OVERHEAD_MAX: Duration = Duration::from_secs(10 * 60);
 /// Most commands of one job, each with the whole time limit: two runs, and two setups for each.
 const COMMANDS_MAX: u64 = 6;
-/// The files of a release may take longer: a second for this many bytes.
+/// A job that transfers the files of a release gets more time: one second for this many bytes.
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// Runs jobs with a client and a sandbox.
@@ -48,11 +55,12 @@ pub struct ClientWorker {
     sandbox: Bubblewrap,
     config: RunnerConfig,
     measuring: Measuring,
-    /// The last passed job for each cache, the latest one last. Its commit may land.
+    /// For each cache, the last job that has passed, whose commit may land. The list is ordered from oldest to newest.
     passed: Mutex<Vec<Passed>>,
     recent: RecentResults,
     /// Whether each running check is in its setup, by its index key.
     in_setup: Mutex<BTreeMap<Vec<u8>, Weak<AtomicBool>>>,
+    /// The number of running jobs.
     busy: AtomicUsize,
     /// Notified when a job ends without a result.
     job_failed: Notify,
@@ -65,13 +73,13 @@ pub struct ClientWorker {
 /// The last job that has passed with one cache.
 #[derive(Clone)]
 struct Passed {
-    /// It names the commit that has filled the cache.
+    /// The job. Its `cached_commit` is the commit that has filled the cache.
     job: ProvenJob,
-    /// Whether the cache waits for the next head of its branch.
+    /// Whether the cache is to be filled once the job's commit has landed.
     is_due: bool,
 }
 
-/// Counts a job for as long as it runs.
+/// A guard that decrements `busy` when its job ends or is aborted.
 struct Busy<'a>(&'a AtomicUsize);
 
 impl Drop for Busy<'_> {
@@ -106,7 +114,7 @@ impl ClientWorker {
         passed.iter().find(|it| it.job.cache_key() == key)?.job.cached_commit.clone()
     }
 
-    /// Remembers that the job's commit may land, and then fill the cache.
+    /// Remembers a passed job, so that its cache is filled if its commit lands.
     fn await_landing(&self, mut job: ProvenJob) {
         let mut passed = self.passed();
         let key = job.cache_key();
@@ -119,10 +127,12 @@ impl ClientWorker {
         }
     }
 
-    /// The flag that says whether a check is in its setup. The checkout before the setup counts too.
+    /// Creates the flag that says whether a check is in its setup, and registers it for `is_in_setup`.
+    ///
+    /// If the check has a setup, the flag starts as true, so the checkout before the setup counts too.
     fn setup_flag(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<AtomicBool> {
         let flag = Arc::new(AtomicBool::new(proven.job.check.terms.setup_optional.is_some()));
-        // Below this level, a node may refuse a call that names a setup.
+        // Below this feature level, a node may refuse a request for work that lists jobs in their setup.
         if proven.feature_level >= TEAM_LEVEL {
             let mut flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
             flags.retain(|_, it| it.strong_count() > 0);
@@ -131,6 +141,7 @@ impl ClientWorker {
         flag
     }
 
+    /// Runs the check job with this index key, and reports its result. Returns whether the check has passed.
     async fn check(&self, key: Vec<u8>) -> Result<bool, Failure> {
         let begun = Monotonic::now();
         let mut proven = self.client.proven_job(key.clone()).await?;
@@ -140,7 +151,7 @@ impl ClientWorker {
         let ci = check.terms.ci_optional.as_ref().and(self.config.ci.get(check.repository.as_str()));
         proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
         let run = async {
-            // Otherwise the job would fetch the same history a second time.
+            // Wait for a running early fetch of this repository, so that the same history is not fetched twice.
             let mut fetching = self.fetching.subscribe();
             let _ =
                 world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository))).await;
@@ -186,7 +197,7 @@ impl ClientWorker {
 
     /// What the runner does besides its jobs. Never returns.
     pub async fn upkeep(self: Arc<Self>) {
-        // A task of its own, because git blocks the task that fills a cache.
+        // The other loops get tasks of their own, because git blocks this task while it fills a cache.
         let mut tasks = tokio::task::JoinSet::new();
         let (sender, rules) = watch::channel(None);
         tasks.spawn(read_rules(self.client.clone(), sender.clone()));
@@ -199,7 +210,10 @@ impl ClientWorker {
         self.fill_caches().await;
     }
 
-    /// Fetches the history of each repository for which this runner is enrolled, once. Begins only while no job runs.
+    /// Fetches the history of each repository for which this runner is enrolled.
+    ///
+    /// A fetch begins only while no job runs. A successful fetch is not repeated, and a failed one is repeated after a
+    /// pause that doubles each time.
     async fn fetch_histories(&self, mut rules: watch::Receiver<Option<InForce>>) {
         // For each address, the time of the last failure and the pause after it. `None` after a success.
         let mut tried: BTreeMap<String, Option<(Monotonic, Duration)>> = BTreeMap::new();
@@ -216,13 +230,13 @@ impl ClientWorker {
                     let fetched = fetch_history(&self.sandbox, &address);
                     match &fetched {
                         Ok(()) => tracing::info!(%repository, "fetched the history"),
-                        // The probes report a repository that does not answer.
+                        // A debug line is enough, because the probes report a repository that does not answer.
                         Err(failure) => tracing::debug!(%repository, %failure, "cannot fetch the history yet"),
                     }
                     tried.insert(address, fetched.is_err().then(|| (Monotonic::now(), pause)));
                 }
                 self.fetching.send_replace(None);
-                // A stopping runner ends here, and not after the last repository.
+                // The fetch blocks. Yield, so that a stopping runner can abort this task before the next repository.
                 tokio::task::yield_now().await;
             }
             if rules.changed().await.is_err() {
@@ -234,13 +248,14 @@ impl ClientWorker {
     /// The repositories for which this runner is enrolled, each with its path or URL.
     fn repositories(&self, rules: &InForce) -> Vec<(Name, String)> {
         let name = &self.client.credentials().identity().name;
-        let own = rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none());
+        let enrolments =
+            rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none());
         let with_address = |it: &Name| Some((it.clone(), probes::address_of(&self.client, rules, it)?));
-        own.flat_map(|it| &it.scopes).filter_map(with_address).collect()
+        enrolments.flat_map(|it| &it.scopes).filter_map(with_address).collect()
     }
 
-    /// Runs each check that has passed here once more on the head of its branch, after a landing. Begins only while
-    /// no job runs. Never returns.
+    /// Fills the caches: when the commit of a passed check has landed, runs that check again on the head of the branch.
+    /// A fill begins only while no job runs. Never returns.
     async fn fill_caches(&self) {
         loop {
             if !self.passed().iter().any(|it| it.is_due) {
@@ -259,7 +274,9 @@ impl ClientWorker {
         }
     }
 
-    /// Waits until a stop covers a check, or until the nodes cannot tell. A fill is no job, so no leader ends it.
+    /// Returns an error as soon as a stop covers the check, or the nodes cannot be asked. Never returns `Ok`.
+    ///
+    /// A fill is not a job, so the leader cannot cancel it. The runner has to watch for a stop itself.
     async fn until_stopped(&self, job: &ProvenJob) -> Result<GateVerdict, Failure> {
         loop {
             world::sleep(STOP_INTERVAL).await;
@@ -279,10 +296,10 @@ impl ClientWorker {
         };
         let mut passed = self.passed();
         let entry = passed.iter_mut().find(|it| it.job.cache_key() == key);
-        // Otherwise the cache may still hold what an undone commit has left.
+        // Unless the fill has passed, the cache is dropped below, because it may still hold files of an undone commit.
         let is_filled = entry.is_some() && matches!(ran, Ok(GateVerdict::Passed));
         if let Some(entry) = entry {
-            // Another job may have passed during the fill.
+            // The cache stays due only if another job has passed during the fill.
             entry.is_due = entry.job.job != job.job;
             entry.job.cached_commit = is_filled.then_some(head);
         }
@@ -339,7 +356,7 @@ impl Worker for ClientWorker {
         Box::pin(async move {
             self.busy.fetch_add(1, Ordering::Relaxed);
             let _busy = Busy(&self.busy);
-            // With the roster from before a recovery the job would fail, and this runner would then skip it.
+            // Refresh the rosters first. With a roster from before a recovery the job would fail, and then be skipped.
             self.client.refresh_rosters().await.map_err(|failure| failure.to_string())?;
             self.client.check_service_build().await.map_err(|failure| failure.to_string())?;
             let result = match job {

@@ -1,4 +1,6 @@
-//! Which addresses are on the public internet, by IANA's registries of special addresses. Pure.
+//! Decides whether an IP address is on the public internet, following IANA's registries of special addresses. Pure.
+//!
+//! The proxy asks before it connects, so that a listed host name cannot lead a program into a private network.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -6,17 +8,19 @@ pub(super) fn is_public(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(it) => is_public_v4(it),
         IpAddr::V6(it) => match (it.segments(), it.octets()) {
-            // NAT64 leads to the IPv4 address at the end.
+            // A NAT64 address is translated to the IPv4 address in its last four bytes.
             ([0x64, 0xff9b, 0, 0, 0, 0, ..], [.., a, b, c, d]) => is_public_v4(Ipv4Addr::new(a, b, c, d)),
-            // Protocols such as Teredo, documentation, and 6to4.
+            // The ranges for special protocols such as Teredo, for documentation, and for 6to4.
             ([0x2001, 0..0x200 | 0xdb8, ..] | [0x2002 | 0x3fff, ..], _) => false,
+            // Of the rest, only global unicast (2000::/3) is public.
             ([first, ..], _) => (0x2000..0x4000).contains(&first),
         },
     }
 }
 
 fn is_public_v4(address: Ipv4Addr) -> bool {
-    // This network, multicast and reserved, carriers' NAT, protocols, benchmarks, and the host services of Azure.
+    // In the order of the patterns: "this network" (0.0.0.0/8), multicast and reserved addresses, carrier-grade NAT,
+    // IETF protocol assignments, benchmark networks, and the host services of Azure.
     let is_special = matches!(
         address.octets(),
         [0 | 224.., ..] | [100, 64..128, ..] | [192, 0, 0, _] | [198, 18 | 19, ..] | [168, 63, 129, 16]

@@ -1,4 +1,7 @@
-//! A service's limit in tokens for one period. A file has the count, so that a restart does not reset it.
+//! Tracks how much of its `tokens_max` a worker or reviewer has used in one period.
+//!
+//! A *period* is a mission, until a founder is asked about its limits, or one day for work outside missions. All
+//! programs of the period share the limit. The count is stored in a file, so that a restart does not reset it.
 
 use std::path::PathBuf;
 
@@ -14,7 +17,7 @@ pub(crate) struct Allowance {
 }
 
 impl Allowance {
-    /// Reads the count of a period. A period without a file has used nothing.
+    /// Reads the period's count from `file`. If the file does not exist, the count is 0.
     pub(crate) fn open(file: PathBuf, limit: u64) -> Result<Allowance, Failure> {
         let stored = file::read_if_exists(&file)?;
         let before = stored.map_or(Some(0), |it| str::from_utf8(&it).ok()?.trim().parse().ok()).ok_or_else(|| {
@@ -24,12 +27,12 @@ impl Allowance {
         Ok(Allowance { file, limit, before })
     }
 
-    /// Whether the program may use so many tokens in all.
+    /// Whether the period stays within its limit if this program uses a total of `tokens`.
     pub(super) fn covers(&self, tokens: u64) -> bool {
         self.before.saturating_add(tokens) <= self.limit
     }
 
-    /// Records that the program has used so many tokens in all.
+    /// Stores the period's count, given that this program has used a total of `tokens` so far.
     pub(super) fn store(&self, tokens: u64) -> Result<(), FileError> {
         file::replace_file(&self.file, self.before.saturating_add(tokens).to_string().as_bytes(), Access::Private)
     }

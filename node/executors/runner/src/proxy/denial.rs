@@ -1,4 +1,4 @@
-//! Why the proxy does not serve a request, and how it says so.
+//! The reasons for which the proxy does not serve a request, and the HTTP error that the program then gets.
 
 use std::io;
 use std::net::IpAddr;
@@ -14,7 +14,8 @@ use serde_json::json;
 /// The body of an answer.
 pub(super) type Body = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Why a request has no answer from its host. A text that the program has chosen is cut.
+/// Why a request gets no answer from its host. The messages truncate text that the program has chosen, as in
+/// `{0:.260}`.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Denial {
     #[error("the proxy has refused {0:.260}, because persons have not confirmed this host and port")]
@@ -46,7 +47,7 @@ pub(crate) enum Denial {
 }
 
 impl Denial {
-    /// An error that the clients of all three providers show.
+    /// Builds the error response, in a JSON form that the clients of Anthropic, OpenAI and Gemini all display.
     pub(super) fn response(&self) -> Response<Body> {
         let status = match self {
             Denial::Route(_) => StatusCode::NOT_FOUND,

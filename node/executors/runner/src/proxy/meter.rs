@@ -1,6 +1,11 @@
-//! Counts what one program uses. The journal has each host and each call's maximum before the proxy acts.
+//! Counts the hosts, tokens and cost of one sandboxed program, and enforces the mission's budget and `tokens_max`.
 //!
-//! A call costs its maximum until its answer shows less. So a cut answer, a RED and a crash need no case of their own.
+//! Before the proxy contacts a host or calls a model, the meter sends a *report* to the journal. The report records the
+//! host, and *reserves* enough of the budget for the call's *maximum*, which is the most that the call can cost. When
+//! the program has ended, the meter *settles*: it replaces the reservation by the actual cost.
+//!
+//! A call is charged its maximum until it is *measured*, that is, until the provider's answer reports the real usage.
+//! So a truncated answer, a RED and a crash need no special handling.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,30 +24,31 @@ use super::denial::Denial;
 use super::tokens::Tokens;
 use crate::config::Price;
 
-/// One unit of a budget, in the millionths that [`Tokens`] cost.
+/// One unit of a budget. The cost of [`Tokens`] is in millionths of a unit, and reservations are in whole units.
 const UNIT: u64 = 1_000_000;
-/// Most lines of the proxy in one log.
+/// Most lines that the proxy adds to one program's log. Also the most model names that are kept.
 const NOTES_MAX: usize = 32;
 
-/// Records an act in the journal.
+/// A callback that records a reservation or a settlement in the journal.
 pub(crate) type Ledger = Arc<dyn Fn(RunActV1) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
 /// The count for one program.
 pub(crate) struct Meter {
     /// `None` outside a mission, and below feature level 10.
     ledger: Option<Ledger>,
-    /// `None` without a limit in tokens.
+    /// `None` if the service has no token limit.
     allowance: Option<Allowance>,
+    /// A random id for this start of the program.
     program: Digest,
     totals: watch::Sender<Totals>,
-    /// Locked during each report, so that reports follow each other.
+    /// Locked during each report, so that only one report is sent at a time.
     reservation: Mutex<Reservation>,
 }
 
 /// Why a program may make no more calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortage {
-    /// The program needs this much of the budget, with its next call.
+    /// The budget is too small. The number is what the program needs in total, including its next call.
     Budget(u64),
     /// The service's limit does not cover the next call.
     Tokens,
@@ -50,9 +56,10 @@ pub(crate) enum Shortage {
 
 #[derive(Default)]
 struct Totals {
-    /// In millionths.
+    /// In millionths of the budget's unit.
     cost: u64,
-    /// Unlike `usage`, this has the maximum of each unmeasured call.
+    /// The tokens that count against the token limit. Unlike `usage`, this includes the maximum of each unmeasured
+    /// call.
     tokens: u64,
     usage: UsageV1,
     open_calls: usize,
@@ -63,17 +70,19 @@ struct Totals {
 
 #[derive(Default)]
 struct Reservation {
+    /// The amount that the journal has accepted, in units of the budget.
     granted: u64,
-    /// The highest amount that the journal may have. A report that was given up can still arrive there.
+    /// The highest amount that the journal may have recorded, or `None` if there is nothing to settle. This can exceed
+    /// `granted`, because a report can still reach the journal after the meter has stopped waiting for the answer.
     sent: Option<u64>,
     is_settled: bool,
 }
 
-/// A call that the budget covers.
+/// The charge for one permitted call. The call counts as open until this is dropped.
 pub(crate) struct Charge {
     meter: Arc<Meter>,
     price: Price,
-    /// What counts while the call is unmeasured.
+    /// The tokens that are charged while `measured` is `None`.
     maximum: Tokens,
     measured: Option<Tokens>,
 }
@@ -83,7 +92,7 @@ impl Meter {
         Meter::within(ledger, None)
     }
 
-    /// A meter that also obeys a limit in tokens.
+    /// Creates a meter that also enforces the token limit of `allowance`.
     pub(crate) fn within(ledger: Option<Ledger>, allowance: Option<Allowance>) -> Arc<Meter> {
         let totals = watch::Sender::default();
         Arc::new(Meter { ledger, allowance, program: random(), totals, reservation: Mutex::default() })
@@ -93,7 +102,7 @@ impl Meter {
         self.totals.borrow().usage.traffic.clone()
     }
 
-    /// Keeps a line for the program's log, once.
+    /// Keeps a line for the program's log, unless the same line is already there.
     pub(super) fn note(&self, text: &impl Display) {
         let line = format!("redlatch: {}\n", Text::lossy(&text.to_string()));
         self.totals.send_modify(|totals| {
@@ -103,7 +112,7 @@ impl Meter {
         });
     }
 
-    /// Keeps the name of a model that the program calls, once.
+    /// Keeps the name of a model that the program calls, unless the name is already there.
     pub(super) fn note_model(&self, model: &str) {
         let model = Text::lossy(model).to_string();
         self.totals.send_modify(|totals| {
@@ -123,7 +132,7 @@ impl Meter {
         self.totals.borrow().notes.clone()
     }
 
-    /// The limit that has ended the program, if one has.
+    /// The limit that has ended the program. `None` if no limit was reached.
     pub(crate) fn shortage(&self) -> Option<Shortage> {
         self.totals.borrow().shortage
     }
@@ -137,7 +146,10 @@ impl Meter {
         MeterV1 { program: self.program, cost, usage: self.totals.borrow().usage.clone() }
     }
 
-    /// Reserves the cost of `report`, but at least the amount sent before. So a cost of 0 reports only the usage.
+    /// Sends `report` to the journal, and reserves its cost.
+    ///
+    /// The cost is first raised to the amount that was sent before. So a report with a cost of 0 updates the usage, and
+    /// leaves the reservation as it is.
     async fn send(&self, reservation: &mut Reservation, mut report: MeterV1) -> Result<(), Denial> {
         let before = reservation.sent;
         let cost = report.cost.max(before.unwrap_or(0));
@@ -152,7 +164,9 @@ impl Meter {
             if failure.refusal != Some(Refusal::BudgetExceeded) {
                 return Err(Denial::Journal(failure.text));
             }
-            // If the journal had the earlier amount, it would not have refused that amount now.
+            // The journal has not recorded `cost`, so go back to the earlier amount. If that amount equals `cost`, the
+            // earlier report has not arrived either, or the journal would have accepted the repeat. Then only the
+            // granted amount is recorded.
             reservation.sent = before.map(|it| if it == cost { reservation.granted } else { it });
             return Err(Denial::Budget(cost));
         }
@@ -160,13 +174,16 @@ impl Meter {
         Ok(())
     }
 
-    /// Records the entries of a host before the first connection to it.
+    /// Records a host in the journal before the first connection to it.
+    ///
+    /// `host` is a list, because records split a long host name into several entries.
     pub(super) async fn contact(&self, host: Vec<Name>) -> Result<(), Denial> {
         let is_recorded = || host.iter().all(|it| self.totals.borrow().usage.traffic.contacted.contains(it));
         if is_recorded() {
             return Ok(());
         }
         let mut reservation = self.reservation.lock().await;
+        // Another connection may have recorded the host during the wait for the lock.
         if !is_recorded() {
             let traffic = TrafficV1 { contacted: host.iter().cloned().collect(), ..TrafficV1::default() };
             let mut report = self.report(0);
@@ -177,7 +194,7 @@ impl Meter {
         Ok(())
     }
 
-    /// Records a refused host.
+    /// Records a refused host. If `target` is not a valid host, the list of hosts is only marked as incomplete.
     pub(super) async fn refuse(&self, target: &str) {
         let entries = target.parse().map(|it: Endpoint| it.entries()).unwrap_or_default();
         let traffic =
@@ -186,12 +203,14 @@ impl Meter {
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
         if self.traffic() != before {
             let mut reservation = self.reservation.lock().await;
-            // The request is refused in any case.
+            // A failed report is ignored, because the request is refused in any case.
             let _ = self.send(&mut reservation, self.report(0)).await;
         }
     }
 
-    /// Permits one call to a provider. A call that the budget refuses does not contact its host.
+    /// Permits one call to a provider: reserves its maximum, and then records the host.
+    ///
+    /// In this order, a call that the budget refuses does not record its host as contacted.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         host: Vec<Name>,
@@ -203,7 +222,11 @@ impl Meter {
         Ok(charge)
     }
 
-    /// Reserves the maximum of a call. If a limit is short, the open calls end first, because they return a part.
+    /// Reserves the maximum of a call.
+    ///
+    /// If a limit does not cover the call while other calls are open, this waits for one of them and tries again,
+    /// because a finished call usually costs less than its maximum. With no call open, the shortage is final: this call
+    /// and all later ones are refused.
     pub(super) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
         let cost = maximum.cost_max(price);
         loop {
@@ -219,13 +242,15 @@ impl Meter {
             let shortage = if self.allowance.as_ref().is_some_and(|it| !it.covers(tokens)) {
                 Shortage::Tokens
             } else {
-                match self.cover(&mut reservation, needed, cost / UNIT / 4).await {
+                let spare = cost / UNIT / 4;
+                match self.cover(&mut reservation, needed, spare).await {
                     Ok(()) => return self.open_call(maximum, price),
                     Err(Denial::Budget(_)) => Shortage::Budget(needed),
                     Err(other) => return Err(other),
                 }
             };
             if open_calls == 0 {
+                // The next pass of the loop returns the denial.
                 self.totals.send_modify(|it| it.shortage = Some(shortage));
             } else {
                 drop(reservation);
@@ -249,13 +274,16 @@ impl Meter {
     fn store_tokens(&self) -> Result<(), FileError> {
         let mut stored = Ok(());
         if let Some(allowance) = &self.allowance {
-            // The lock keeps an older count from replacing a newer one.
+            // `send_modify` is used only for its lock, so that an older count cannot overwrite a newer one in the file.
             self.totals.send_modify(|it| stored = allowance.store(it.tokens));
         }
         stored
     }
 
-    /// From the second reservation on it asks for a `spare` part too, so that most calls need no event.
+    /// Makes sure that the journal has granted at least `needed` units.
+    ///
+    /// From the second reservation on, this first asks for `spare` more units, so that most later calls need no new
+    /// journal event. If the budget is too small for that, it asks for exactly `needed`.
     async fn cover(&self, reservation: &mut Reservation, needed: u64, spare: u64) -> Result<(), Denial> {
         if needed <= reservation.granted && !reservation.is_settled {
             return Ok(());
@@ -269,7 +297,8 @@ impl Meter {
         self.send(reservation, self.report(needed)).await
     }
 
-    /// Replaces the reservation by the cost. Nothing is permitted afterwards.
+    /// Replaces the reservation in the journal by the actual cost. Afterwards the meter permits no call and no new
+    /// host.
     pub(crate) async fn settle(&self) {
         let mut reservation = self.reservation.lock().await;
         reservation.is_settled = true;
@@ -297,28 +326,28 @@ impl Charge {
         UsageV1 { input_tokens: tokens.input, output_tokens: tokens.output, ..UsageV1::default() }
     }
 
-    /// Replaces what the call has cost so far.
+    /// Sets the call's maximum and measured tokens, and moves the meter's totals by the difference.
     fn replace(&mut self, maximum: Tokens, measured: Option<Tokens>) {
-        let cost = self.cost();
-        let tokens = self.tokens();
-        let usage = self.usage();
+        let old_cost = self.cost();
+        let old_tokens = self.tokens();
+        let old_usage = self.usage();
         self.maximum = maximum;
         self.measured = measured;
         self.meter.totals.send_modify(|totals| {
-            totals.cost = totals.cost.saturating_sub(cost).saturating_add(self.cost());
-            totals.tokens = totals.tokens.saturating_sub(tokens).saturating_add(self.tokens());
-            totals.usage.replace(&usage, &self.usage());
+            totals.cost = totals.cost.saturating_sub(old_cost).saturating_add(self.cost());
+            totals.tokens = totals.tokens.saturating_sub(old_tokens).saturating_add(self.tokens());
+            totals.usage.replace(&old_usage, &self.usage());
         });
     }
 
-    /// Charges the measured tokens, or else the maximum.
+    /// Charges the measured tokens, or the maximum if `measured` is `None`.
     pub(crate) fn correct(&mut self, measured: Option<Tokens>) {
         if measured != self.measured {
             self.replace(self.maximum, measured);
         }
     }
 
-    /// Drops the maximum, because no model has run.
+    /// Stops charging the maximum. Call this if it is certain that no model has run.
     pub(crate) fn waive(&mut self) {
         self.replace(Tokens::default(), self.measured);
     }

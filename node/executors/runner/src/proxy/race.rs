@@ -1,4 +1,6 @@
-//! Races the addresses of a host, as RFC 8305 says, so that a dead route costs little time.
+//! Connects to a host that has several addresses, with overlapping attempts as in RFC 8305 ("Happy Eyeballs").
+//!
+//! The first connection wins, so an unreachable address costs little time.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,14 +14,15 @@ use redlatch_base::world;
 /// How long an attempt runs before the next one begins beside it.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// IPv6 and IPv4 take turns. The resolver's first address stays first.
+/// Orders the addresses so that IPv6 and IPv4 alternate. The resolver's first address stays first.
 fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
     let is_preferred = |it: &SocketAddr| addresses.first().is_some_and(|first| first.is_ipv4() == it.is_ipv4());
     let (preferred, others): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(is_preferred);
     (0..addresses.len()).flat_map(|at| [preferred.get(at), others.get(at)]).flatten().copied().collect()
 }
 
-/// The first connection to one of the addresses, or else the last error. Drops the other attempts.
+/// Returns the first connection that succeeds, and drops the other attempts. If all attempts fail, returns the last
+/// error.
 pub(super) async fn first_connection<T, F: Future<Output = io::Result<T>>>(
     addresses: &[SocketAddr],
     connect: impl Fn(SocketAddr) -> F,
@@ -33,6 +36,7 @@ pub(super) async fn first_connection<T, F: Future<Output = io::Result<T>>>(
             Ok(Some(Ok(connection))) => return Ok(connection),
             Ok(Some(Err(error))) => last_error = error,
             Ok(None) => return Err(last_error),
+            // No attempt has ended within the delay, so start the next one.
             Err(_) => {}
         }
     }

@@ -1,6 +1,10 @@
-//! Reads a program's call to a model: its route, what the provider would fetch, and its most tokens. Pure.
+//! Checks a program's call to a model before `upstream` forwards it. Pure.
 //!
-//! The provider gets the JSON as it was read here, so both see the same members.
+//! It finds out three things: whether the path is a known API route, whether the call would make the provider *fetch*
+//! from other hosts (which could leak code), and the most tokens that the call can use.
+//!
+//! The JSON is parsed here and serialized again for the provider, so the proxy and the provider see the same members.
+//! The lists below spell the names of members as `members` normalizes them: in lower case, without underscores.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +14,10 @@ use super::denial::Denial;
 use super::tokens::Tokens;
 use crate::config::{ApiConfig, ApiKind};
 
-/// How the types of the tools begin that run in the sandbox. Every other tool runs at the provider.
+/// A tool whose `type` has one of these prefixes runs in the sandbox. Every other tool runs at the provider.
 const LOCAL_TOOL_PREFIXES: [&str; 9] =
     ["custom", "function", "namespace", "local_shell", "apply_patch", "bash_", "text_editor_", "computer", "memory_"];
-/// Members that let a provider or gateway contact other hosts, or that can bring stored tools.
+/// Members that let a provider or gateway contact other hosts, or that can enable tools stored at the provider.
 const FETCHING: [&str; 9] = [
     "mcpservers",
     "websearchoptions",
@@ -27,7 +31,8 @@ const FETCHING: [&str; 9] = [
 ];
 /// Members with a URL that the provider would read.
 const URLS: [&str; 4] = ["url", "imageurl", "fileurl", "fileuri"];
-/// Members for media and stored input, which can have more tokens than bytes.
+/// Members for media, and for input that is stored at the provider. Such input is *opaque*: the size of the request
+/// does not limit its number of tokens.
 const OPAQUE: [&str; 9] = [
     "source",
     "imageurl",
@@ -39,7 +44,8 @@ const OPAQUE: [&str; 9] = [
     "conversation",
     "thread",
 ];
-/// Members with the program's own data, in which a name means nothing to the provider.
+/// Members that hold the program's own data. They are not searched, because names inside them mean nothing to the
+/// provider.
 const DATA: [&str; 12] = [
     "inputschema",
     "inputexamples",
@@ -54,7 +60,7 @@ const DATA: [&str; 12] = [
     "response",
     "metadata",
 ];
-/// Members that limit the answer.
+/// Members that limit the number of tokens in the answer.
 const LIMITS: [&str; 3] = ["maxtokens", "maxcompletiontokens", "maxoutputtokens"];
 /// Most values in a request. In memory, a value can be a hundred times as large as its text.
 const VALUES_MAX: usize = 200_000;
@@ -62,12 +68,12 @@ const VALUES_MAX: usize = 200_000;
 /// A call that may be forwarded.
 #[derive(Debug)]
 pub(super) struct Call {
-    /// What follows the provider's URL.
+    /// The path and query to append to the provider's URL.
     pub(super) path: String,
     pub(super) body: Vec<u8>,
-    /// The model, after its tier if that is not the standard one: `priority/NAME`.
+    /// The model's name. A service tier other than the standard one is added as a prefix, as in `priority/NAME`.
     pub(super) model: String,
-    /// `None` for a route that only counts tokens.
+    /// The most tokens that the call can use. `None` for a route that only counts tokens, which is free.
     pub(super) maximum: Option<Tokens>,
     pub(super) wants_stream: bool,
 }
@@ -75,11 +81,15 @@ pub(super) struct Call {
 /// What a search of the whole request has found.
 #[derive(Default)]
 struct RequestScan {
+    /// Describes a part of the request that would make the provider fetch something.
     fetching: Option<String>,
+    /// Whether the request has media or stored input.
     is_opaque: bool,
 }
 
-/// The members that are not null. Providers accept several spellings of a name, so two of them are refused.
+/// Returns the members of an object that are not null, by their names in lower case and without underscores.
+///
+/// Providers accept several spellings of a name, so an object that has one name in two spellings is refused.
 fn members(object: &Value) -> Result<BTreeMap<String, &Value>, Denial> {
     let mut members = BTreeMap::new();
     for (name, value) in object.as_object().into_iter().flatten() {
@@ -91,29 +101,29 @@ fn members(object: &Value) -> Result<BTreeMap<String, &Value>, Denial> {
     Ok(members)
 }
 
-/// At least the number of values inside a JSON text.
+/// Returns an upper bound for the number of values inside a JSON text, without parsing the text.
 fn count_values(json: &[u8]) -> usize {
     let mut bytes = json.iter();
-    let mut is_text = false;
+    let mut in_string = false;
     let mut count = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             // Skips the escaped byte, which may be a quote.
             b'\\' => _ = bytes.next(),
-            b'"' => is_text = !is_text,
-            b',' | b'[' | b'{' if !is_text => count += 1,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => count += 1,
             _ => {}
         }
     }
     count
 }
 
-/// A provider may take one value for a list of one.
+/// Returns the items of an array. Any other value counts as a list with one item, because a provider may read it so.
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
-/// The name of a tool, if it runs at the provider.
+/// Returns a name for the tool if it runs, or may run, at the provider. `None` if it runs in the sandbox.
 fn remote_tool(kind: ApiKind, tool: &Value) -> Result<Option<String>, Denial> {
     let members = members(tool)?;
     Ok(match members.get("type").map(|it| it.as_str().unwrap_or_default()) {
@@ -126,12 +136,13 @@ fn remote_tool(kind: ApiKind, tool: &Value) -> Result<Option<String>, Denial> {
 }
 
 impl RequestScan {
+    /// Searches `value` recursively for opaque input, and for URLs and tools that would make the provider fetch.
     fn search(&mut self, kind: ApiKind, value: &Value) -> Result<(), Denial> {
         if let Value::Array(all) = value {
             return all.iter().try_for_each(|it| self.search(kind, it));
         }
         let members = members(value)?;
-        // An item that has little more than its id refers to a stored one.
+        // An object with only an `id`, and perhaps a `type`, refers to an item that is stored at the provider.
         self.is_opaque |= members.contains_key("id") && members.keys().all(|it| it == "id" || it == "type");
         for (name, member) in members {
             let is_data = DATA.contains(&&*name)
@@ -140,7 +151,7 @@ impl RequestScan {
             if URLS.contains(&&*name) && member.as_str().is_some_and(|it| !it.starts_with("data:")) {
                 self.fetching = Some("download of a URL".to_owned());
             }
-            // Anthropic also takes the definition of one tool in a message.
+            // Anthropic also accepts a single tool as the member `definition` inside a message.
             let has_tools = name == "tools" || (kind == ApiKind::Anthropic && name == "definition");
             if has_tools {
                 for tool in list(member) {
@@ -157,7 +168,9 @@ impl RequestScan {
     }
 }
 
-/// The path after the provider's URL, the model if the path names one, and whether the call costs something.
+/// Recognizes an API route. `None` if the proxy does not serve this path.
+///
+/// Returns the path to append to the provider's URL, the model if the path contains one, and whether the call is paid.
 fn route(kind: ApiKind, path: &str) -> Option<(&str, Option<&str>, bool)> {
     match (kind, path) {
         (ApiKind::Anthropic, "/v1/messages") => Some((path, None, true)),
@@ -176,30 +189,33 @@ fn route(kind: ApiKind, path: &str) -> Option<(&str, Option<&str>, bool)> {
     }
 }
 
-/// The most tokens of the answer. A route ignores the limits of other routes, so only its own member counts.
+/// Returns the most tokens that the answer can have. Refuses a request whose cost this number would not bound.
+///
+/// A provider ignores a limit that is spelled for another route. So such a limit can only raise the result. If the
+/// route's own limit is missing, the result is at least `api.output_tokens_max`.
 fn output_tokens(api: &ApiConfig, path: &str, json: &Value) -> Result<u64, Denial> {
     let top = members(json)?;
     let nested = members(top.get("generationconfig").unwrap_or(&&Value::Null))?;
-    let mut counts = top.get("n").into_iter().chain(nested.get("candidatecount"));
-    if counts.any(|it| **it != 1) || top.get("background").is_some_and(|it| **it != false) {
+    let mut answer_counts = top.get("n").into_iter().chain(nested.get("candidatecount"));
+    if answer_counts.any(|it| **it != 1) || top.get("background").is_some_and(|it| **it != false) {
         return Err(Denial::Invalid("it asks for several answers, or for one in the background".to_owned()));
     }
     if top.contains_key("fallbacks") {
         return Err(Denial::Invalid("its fallbacks can run other models, at other prices".to_owned()));
     }
-    let own = match (api.kind, path) {
+    let route_limit = match (api.kind, path) {
         (ApiKind::Anthropic, _) => &json["max_tokens"],
         (ApiKind::Gemini, _) => &json["generationConfig"]["maxOutputTokens"],
         (ApiKind::OpenAi, "/responses") => &json["max_output_tokens"],
         (ApiKind::OpenAi, "/chat/completions") => json.get("max_completion_tokens").unwrap_or(&json["max_tokens"]),
         (ApiKind::OpenAi, _) => &Value::Null,
     };
-    let limits = LIMITS.iter().filter_map(|it| top.get(*it).copied()).chain([own]);
+    let limits = LIMITS.iter().filter_map(|it| top.get(*it).copied()).chain([route_limit]);
     Ok(limits.map(|limit| limit.as_u64().filter(|it| *it > 0).unwrap_or(api.output_tokens_max)).fold(0, u64::max))
 }
 
 impl Call {
-    /// Takes the path of a POST request, with its query.
+    /// Checks a POST request, and returns the call to forward. `target` is the request's path with its query.
     pub(super) fn read(api: &ApiConfig, target: &str, body: &[u8], has_fetch_tools: bool) -> Result<Call, Denial> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let (path, model, is_paid) = route(api.kind, path).ok_or_else(|| Denial::Route(path.to_owned()))?;
@@ -213,10 +229,10 @@ impl Call {
 
         let mut found = RequestScan::default();
         found.search(api.kind, &json)?;
-        let member = FETCHING.iter().find(|name| top.get(**name).is_some_and(|value| !list(value).is_empty()));
-        let searches = model.contains("search") || model.ends_with(":online");
-        let fetching = found.fetching.or(member.map(|it| format!("option {it}")));
-        let fetching = fetching.or(searches.then(|| format!("search in {model}")));
+        let fetch_option = FETCHING.iter().find(|name| top.get(**name).is_some_and(|value| !list(value).is_empty()));
+        let is_search_model = model.contains("search") || model.ends_with(":online");
+        let fetching = found.fetching.or(fetch_option.map(|it| format!("option {it}")));
+        let fetching = fetching.or(is_search_model.then(|| format!("search in {model}")));
         if !has_fetch_tools && let Some(what) = &fetching {
             return Err(Denial::Fetch(what.clone()));
         }
@@ -226,13 +242,15 @@ impl Call {
         let model = tier.map_or(model.to_owned(), |it| format!("{it}/{model}"));
         let mut maximum = Tokens::at_most(body.len(), output_tokens(api, path, &json)?);
         if found.is_opaque || fetching.is_some() {
+            // The size of the request does not limit such input, so assume the largest input.
             maximum.input = api.input_tokens_max;
         }
         if path == "/chat/completions" && json["stream"] == true {
+            // A stream of this route reports its usage only on request.
             json["stream_options"] = serde_json::json!({"include_usage": true});
         }
         let wants_stream = json["stream"] == true || path.ends_with(":streamGenerateContent");
-        // Other parameters could set members of the request, or bring another key.
+        // Drop all other query parameters: they could set members of the request, or supply another API key.
         let query = query.split('&').find(|it| matches!(*it, "alt=sse" | "beta=true"));
         let path = query.map_or(path.to_owned(), |it| format!("{path}?{it}"));
         Ok(Call { path, body: json.to_string().into_bytes(), model, maximum: is_paid.then_some(maximum), wants_stream })

@@ -1,4 +1,7 @@
-//! Reads the usage in a provider's answer, and says what it costs. Pure.
+//! Reads the token counts (the *usage*) from a provider's answer, and computes their cost. Pure.
+//!
+//! An answer is either one JSON document or a stream of them. Each document is called an *event* here. A *refusal* is
+//! an error that the provider sends before the model has written any output.
 //!
 //! A price is for a million tokens, so a cost here is in millionths of the budget's unit.
 
@@ -11,13 +14,13 @@ use crate::config::{ApiKind, Price};
 
 /// Tokens that a provider may add to the input, such as its instructions about tools.
 const ADDED_TOKENS_MAX: u64 = 4_096;
-/// Most bytes of one event, or of an answer that is no stream. The usage of a larger one is not read.
+/// Most bytes of one event, or of an answer that is not streamed. The usage in a larger event or answer is not read.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
-/// Where an event has its usage. Gateways also use the last two places.
+/// JSON pointers to the usage in an event. Gateways also use the last two.
 const USAGES: [&str; 6] =
     ["/usage", "/message/usage", "/response/usage", "/usageMetadata", "/choices/0/usage", "/x_groq/usage"];
-/// Where an event has what the model has written, or the beginning of that.
+/// JSON pointers to the model's output in an event, or to the part that starts an output.
 const OUTPUTS: [&str; 11] = [
     "/content",
     "/message/content",
@@ -31,9 +34,9 @@ const OUTPUTS: [&str; 11] = [
     "/choices/0/message",
     "/candidates/0/content",
 ];
-/// Where an event says why the model has stopped.
+/// JSON pointers to the reason why the model has stopped.
 const STOP_REASONS: [&str; 3] = ["/delta/stop_reason", "/choices/0/finish_reason", "/candidates/0/finishReason"];
-/// Where an event has the provider's error.
+/// JSON pointers to the provider's error in an event.
 const ERRORS: [&str; 4] = ["/error", "/response/error", "/choices/0/error", "/promptFeedback/blockReason"];
 
 /// The tokens of one call.
@@ -47,7 +50,8 @@ pub(crate) struct Tokens {
 }
 
 impl Tokens {
-    /// The most tokens of a call with only text. A token has at least one byte.
+    /// The most tokens that a call with only text can use. Each byte of the request counts as a token, because no token
+    /// is shorter.
     pub(crate) fn at_most(request_bytes: usize, output: u64) -> Tokens {
         Tokens { input: request_bytes as u64 + ADDED_TOKENS_MAX, output, ..Tokens::default() }
     }
@@ -57,6 +61,8 @@ impl Tokens {
         self.input.saturating_add(self.output)
     }
 
+    /// The cost in millionths of the budget's unit. Above the input size in `price.long`, that entry's percentages
+    /// apply.
     pub(super) fn cost(self, price: Price) -> u64 {
         let parts = [
             (self.input.saturating_sub(self.cache_read).saturating_sub(self.cache_write), price.input),
@@ -72,32 +78,39 @@ impl Tokens {
         }
     }
 
-    /// The cost if the whole input has the highest of its prices.
+    /// The highest possible cost: the whole input is charged as plain input, as a cache read or as a cache write,
+    /// whichever costs most.
     pub(super) fn cost_max(self, price: Price) -> u64 {
         let cached = [Tokens { cache_read: self.input, ..self }, Tokens { cache_write: self.input, ..self }];
         cached.into_iter().map(|it| it.cost(price)).fold(self.cost(price), u64::max)
     }
 }
 
-/// The entry with the longest matching prefix of the model's name. Without any prices, nothing is charged.
+/// Returns the price whose name is the longest prefix of the model's name. An `exact` price must match the whole name.
+///
+/// If `prices` is empty, every model is free. Otherwise a model without a price is refused.
 pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, Denial> {
+    // The map is sorted, so the last matching prefix is the longest.
     let price = prices.iter().rfind(|(name, it)| if it.exact { model == *name } else { model.starts_with(*name) });
     let price = price.map(|(_, it)| *it);
     price.or(prices.is_empty().then(Price::default)).ok_or_else(|| Denial::Unpriced(format!("the model {model}")))
 }
 
-/// Whether a status says that the provider has refused the call before a model ran. A timeout does not.
+/// Whether an HTTP status means that the provider refused the call before a model ran. A timeout does not prove that.
 pub(crate) fn is_free(status: u16) -> bool {
     matches!(status, 400..=405 | 413 | 415 | 422 | 429 | 503 | 529)
 }
 
-/// Whether an error in the body can be a refusal. After another status, such as a timeout, the model may have written
-/// what no one has received. A stream would have shown that before an internal error.
+/// Whether an error in the body of an answer with this status may count as a refusal.
+///
+/// With a status other than success, such as a timeout, the model may have written output that never arrived. The
+/// exception is status 500 for a streamed call, because the stream would have delivered that output before the error.
 pub(crate) fn can_refuse(status: u16, wants_stream: bool) -> bool {
     matches!(status, 200..=299) || (status == 500 && wants_stream)
 }
 
-/// Whether a value has any text. A role only announces an answer.
+/// Whether a value contains a string that is not empty. The member `role` is skipped, because it only announces an
+/// answer.
 fn has_text(value: &Value) -> bool {
     match value {
         Value::String(text) => !text.is_empty(),
@@ -111,9 +124,9 @@ fn has_text_at(event: &Value, places: &[&str]) -> bool {
     places.iter().filter_map(|it| event.pointer(it)).any(has_text)
 }
 
-/// The whole input, its part from the cache, its part for the cache, and the output. `None` for what is not reported.
+/// Returns the token counts `[whole input, cache read, cache write, output]`. A count that is not reported is `None`.
 fn counts(kind: ApiKind, usage: &Value) -> [Option<u64>; 4] {
-    // Anthropic lists the rounds of a call in which it has also summarised the context.
+    // If Anthropic has also summarised the context during a call, it lists the usage of each round. Add them up.
     let rounds = usage["iterations"].as_array().filter(|it| !it.is_empty());
     let rounds = rounds.map_or(std::slice::from_ref(usage), Vec::as_slice);
     let sum = |paths: &[&str]| {
@@ -144,7 +157,7 @@ fn counts(kind: ApiKind, usage: &Value) -> [Option<u64>; 4] {
     }
 }
 
-/// What an answer has shown of the model's output.
+/// Whether the answer has contained output so far, and whether a usage has counted that output.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Written {
     Nothing,
@@ -152,10 +165,11 @@ enum Written {
     Refused,
     /// No usage has followed the last output.
     Unmeasured,
+    /// A usage with output tokens has arrived with or after the last output.
     Measured,
 }
 
-/// Follows one answer.
+/// Reads one answer part by part, and finds its token counts.
 pub(crate) struct TokenReader {
     kind: ApiKind,
     is_stream: bool,
@@ -163,9 +177,9 @@ pub(crate) struct TokenReader {
     can_refuse: bool,
     /// The unfinished line of a stream, or the whole body.
     pending: Vec<u8>,
-    /// The last value of each member of the usage. A zero replaces no count.
+    /// The latest value of each member of the usage. A later 0 does not overwrite an earlier count.
     usage: Value,
-    /// The output of that usage. A refusal drops the estimate with which a stream begins.
+    /// The output tokens in `usage`. A refusal clears this count, because a stream begins with a mere estimate.
     output: Option<u64>,
     written: Written,
     is_finished: bool,
@@ -185,8 +199,10 @@ impl TokenReader {
         }
     }
 
-    /// Takes the next bytes. Returns the tokens once the model has finished or refused, because a cut answer can cost
-    /// more than it has shown. If more output follows, the result is `None` again.
+    /// Reads the next bytes of the answer. Returns the call's tokens, or `None` while they are unknown.
+    ///
+    /// The tokens are known only once the model has finished or the provider has refused, because a truncated answer
+    /// can cost more than it has reported. If more output follows, the result is `None` again.
     pub(crate) fn push(&mut self, bytes: &[u8], is_last: bool) -> Option<Tokens> {
         for part in bytes.split_inclusive(|it| *it == b'\n') {
             self.pending.extend(part.iter().take(EVENT_BYTES_MAX - self.pending.len()));
@@ -208,15 +224,15 @@ impl TokenReader {
             (Ok(event), _) => self.read(&event),
             (Err(_), Some(b"[DONE]")) => self.is_finished = true,
             (Err(_), None | Some(b"")) => {}
-            // An unreadable event may have output.
+            // An unreadable event may contain output, so the usage so far may be too low.
             (Err(_), Some(_)) => self.written = Written::Unmeasured,
         }
     }
 
-    /// Output, end and usage can each come in an event of their own.
+    /// Updates the state from one event. The output, the end of the answer and the usage can arrive in separate events.
     fn read(&mut self, event: &Value) {
         let name = event["type"].as_str().unwrap_or_default();
-        // The delta of a whole message has only the reason for its end.
+        // The `delta` of a `message_delta` event is not output: it holds only the reason why the message ends.
         if name != "message_delta" && has_text_at(event, &OUTPUTS) {
             self.written = Written::Unmeasured;
             self.is_finished = false;
@@ -230,6 +246,7 @@ impl TokenReader {
         if let Some(usage) = usage {
             self.add_usage(usage);
         }
+        // The last condition matches the final event of an OpenAI chat stream, which has a usage and no choices.
         self.is_finished |= !self.is_stream
             || is_error
             || has_text_at(event, &STOP_REASONS)
@@ -244,8 +261,8 @@ impl TokenReader {
             }
         }
         [.., self.output] = counts(self.kind, &self.usage);
-        let [.., output] = counts(self.kind, usage);
-        if self.written == Written::Unmeasured && output.is_some_and(|it| it > 0) {
+        let [.., output_in_event] = counts(self.kind, usage);
+        if self.written == Written::Unmeasured && output_in_event.is_some_and(|it| it > 0) {
             self.written = Written::Measured;
         }
     }
@@ -254,7 +271,7 @@ impl TokenReader {
         let [input, cache_read, cache_write, _] = counts(self.kind, &self.usage).map(Option::unwrap_or_default);
         let output = match self.written {
             Written::Refused => self.output.unwrap_or(0),
-            // A gateway that does not know the usage may report zeros.
+            // An input of 0 is not believed, because a gateway that does not know the usage may report zeros.
             Written::Nothing | Written::Measured if self.is_finished && input > 0 => self.output?,
             Written::Nothing | Written::Measured | Written::Unmeasured => return None,
         };

@@ -1,4 +1,7 @@
-//! Connects to a listed host, at an address that it has checked.
+//! Connects a sandboxed program to a host that it may reach, through a CONNECT tunnel or with one plain HTTP request.
+//!
+//! The `Dialer` resolves the host's name and checks the addresses. The resulting `Route` connects only to those
+//! addresses, unless the runner itself is behind a company's proxy, which is called the *parent* here.
 
 use std::error::Error;
 use std::io;
@@ -41,21 +44,22 @@ type AnyError = Box<dyn Error + Send + Sync>;
 
 /// The operator's rules for the connections of all programs.
 pub(crate) struct Dialer {
+    /// The private or local networks that programs may nevertheless reach.
     private: Vec<IpNet>,
     /// The proxy of the company, from `HTTPS_PROXY` and the like.
     pub(super) parent: Matcher,
 }
 
-/// A checked way to a host.
+/// A host with the addresses that have passed the check.
 pub(super) struct Route {
     pub(super) endpoint: Endpoint,
     addresses: Vec<SocketAddr>,
-    /// This proxy gets the name, and resolves it again.
+    /// The company's proxy, if one applies to this host. That proxy gets the host's name, and resolves the name again.
     parent: Option<Intercept>,
 }
 
 impl Dialer {
-    /// Takes `sandbox.private_addresses`.
+    /// Creates a dialer. `private` is the value of `sandbox.private_addresses`.
     pub(crate) fn new(private: &[String]) -> Result<Dialer, Failure> {
         let network = |it: &String| {
             it.parse().or_else(|_| it.parse::<IpAddr>().map(IpNet::from)).map_err(|_| {
@@ -71,7 +75,9 @@ impl Dialer {
         self.private.iter().any(|it| it.contains(&address)) || (is_public(address) && !is_own(address))
     }
 
-    /// Resolves the host once. Behind a company's proxy, public names often do not resolve.
+    /// Resolves the host once, and keeps the permitted addresses.
+    ///
+    /// Behind a company's proxy a failed lookup is no error, because public names often do not resolve there.
     pub(super) async fn route(&self, endpoint: Endpoint, is_tunnel: bool) -> Result<Route, Denial> {
         let url = format!("{}://{endpoint}", if is_tunnel { "https" } else { "http" });
         let parent = url.parse().ok().and_then(|it| self.parent.intercept(&it));
@@ -82,14 +88,18 @@ impl Dialer {
         };
         let (addresses, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| self.permits(it.ip()));
         match refused.first() {
-            // A company's proxy resolves the name again, and could choose the refused address.
+            // Behind a company's proxy, one refused address refuses the host: that proxy resolves the name again, and
+            // could choose the refused address.
             Some(address) if addresses.is_empty() || parent.is_some() => Err(Denial::Private(endpoint, address.ip())),
             _ => Ok(Route { endpoint, addresses, parent }),
         }
     }
 }
 
-/// Whether this machine owns the address. The kernel then chooses it as the source. Sends nothing.
+/// Whether the address belongs to this machine.
+///
+/// If it does, the kernel chooses it as the source address of a socket that connects to it. Connecting a UDP socket
+/// sends no packet.
 fn is_own(address: IpAddr) -> bool {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" });
     let source = socket.and_then(|it| it.connect((address, 9)).and_then(|()| it.local_addr()));
@@ -122,7 +132,7 @@ impl Route {
         Ok(first_connection(&self.addresses, connect).await?)
     }
 
-    /// Connects, and returns the work that copies the bytes.
+    /// Connects to the host. Returns a future that copies the tunnel's bytes in both directions.
     pub(super) async fn tunnel(
         self,
         request: Request<Incoming>,
@@ -139,7 +149,8 @@ impl Route {
         let (mut from_host, mut to_host) = host.split();
         let sent = async {
             let (first, name) = read_hello(&mut from_program).await?;
-            // Many sites share the addresses of a content network, which chooses the site by this name.
+            // Refuse a TLS handshake for another server name. Many sites share the addresses of a content delivery
+            // network, which chooses the site by that name.
             if let Some(other) = name.filter(|it| it.trim_end_matches('.') != self.endpoint.host()) {
                 let other = format!("{other}:{}", self.endpoint.port());
                 meter.refuse(&other).await;
@@ -157,7 +168,7 @@ impl Route {
         futures::future::try_join(sent, received).await.map(drop)
     }
 
-    /// Sends one request without TLS. Returns the answer, and the work that reads its body.
+    /// Sends one request without TLS. Returns the response, and a future that must run while its body is read.
     pub(super) async fn forward(
         self,
         request: Request<Incoming>,
@@ -175,7 +186,7 @@ impl Route {
         exchange.await.map_err(|it| self.unreached(&it))
     }
 
-    /// Makes the checked host the only one that the request names.
+    /// Rewrites the URL and the headers of a request, so that they refer to no host but the checked one.
     fn addressed(&self, mut request: Request<Incoming>) -> Result<Request<Incoming>, AnyError> {
         let host = self.endpoint.to_string();
         let host = host.trim_end_matches(":80");
@@ -193,7 +204,8 @@ impl Route {
     }
 }
 
-/// The first bytes of a connection. If they begin TLS, also the name of the server that the client asks for.
+/// Reads the first bytes that the program sends. Returns these bytes and, if they are a TLS ClientHello, the server
+/// name that it asks for.
 async fn read_hello(program: &mut (impl AsyncRead + Unpin)) -> io::Result<(Vec<u8>, Option<String>)> {
     let mut first = Vec::new();
     let mut acceptor = Acceptor::default();

@@ -1,4 +1,7 @@
-//! Adds the key to a program's call, sends it to the provider, and streams the answer back.
+//! Forwards a sandboxed program's model call to the provider, and streams the answer back.
+//!
+//! The proxy adds the provider's API key here, so the program never sees the key. Each call is charged to the program's
+//! `Meter`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,13 +25,14 @@ use super::request::Call;
 use super::tokens::{TokenReader, can_refuse, is_free, price_of};
 use crate::config::{ApiConfig, ApiKind, Price};
 
-/// What the program has in place of the key.
+/// The value that the program gets in place of the API key.
 const PLACEHOLDER: &str = "redlatch-placeholder";
 /// Most bytes of a request.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// Most requests that are in memory at a time. Further ones wait.
 const REQUESTS_MAX: usize = 8;
-/// The providers' own hosts. Through a tunnel, a program could use another key there, and any tool.
+/// The providers' own hosts. A proxy with a provider refuses tunnels to them, because through a tunnel a program could
+/// use another API key, and any of the provider's tools.
 const PROVIDERS: [&str; 3] = ["api.anthropic.com", "api.openai.com", "generativelanguage.googleapis.com"];
 /// The headers of the program that the provider gets.
 const REQUEST_HEADERS: [&str; 11] = [
@@ -57,7 +61,7 @@ pub(crate) struct Upstream {
     requests: Semaphore,
 }
 
-fn only(names: &[&str], headers: &HeaderMap) -> HeaderMap {
+fn keep_headers(names: &[&str], headers: &HeaderMap) -> HeaderMap {
     let kept = headers.iter().filter(|(name, _)| names.contains(&name.as_str()));
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
@@ -85,7 +89,9 @@ impl Upstream {
         Ok(upstream)
     }
 
-    /// Read for each call, so that a new key needs no restart. `None` for a server without keys.
+    /// Reads the API key from its file. `None` if no key file is configured, for a server that needs no key.
+    ///
+    /// The file is read for each call, so that a new key needs no restart.
     pub(crate) fn key(&self) -> Result<Option<String>, String> {
         read_key(&self.config.key_file)
     }
@@ -94,7 +100,7 @@ impl Upstream {
         *endpoint == self.endpoint || PROVIDERS.contains(&endpoint.host())
     }
 
-    /// The variables that lead the provider's clients to the proxy at `url`.
+    /// The environment variables that make the provider's client libraries call the proxy at `url`.
     pub(super) fn variables(&self, url: &str, has_fetch_tools: bool) -> [(String, String); 3] {
         let (base, path, key) = match self.config.kind {
             ApiKind::Anthropic => ("ANTHROPIC_BASE_URL", "", "ANTHROPIC_API_KEY"),
@@ -105,9 +111,10 @@ impl Upstream {
         [(base, &*format!("{url}{path}")), (key, PLACEHOLDER), fetch_tools].map(|(name, it)| (name.into(), it.into()))
     }
 
-    /// The headers for the provider, and a masker for the key, which a provider's error can quote.
+    /// Returns the headers for the provider, and a masker that hides the key in the answer, because an error can quote
+    /// the key.
     fn headers(&self, of_program: &HeaderMap) -> Result<(HeaderMap, Masker), String> {
-        let mut headers = only(&REQUEST_HEADERS, of_program);
+        let mut headers = keep_headers(&REQUEST_HEADERS, of_program);
         let key = self.key()?;
         if let Some(key) = &key {
             let (name, value) = match (self.config.kind, self.config.bearer) {
@@ -120,6 +127,7 @@ impl Upstream {
         Ok((headers, Masker::new(key.as_deref().into_iter())))
     }
 
+    /// Checks one call, reserves its maximum cost, sends it to the provider, and returns the streamed answer.
     pub(super) async fn call(
         &self,
         request: Request<Incoming>,
@@ -127,7 +135,7 @@ impl Upstream {
         meter: &Arc<Meter>,
     ) -> Result<Response<Body>, Denial> {
         let unreached = |what: String| Denial::Unreached(self.endpoint.clone(), what);
-        let _turn = self.requests.acquire().await;
+        let _permit = self.requests.acquire().await;
         let (head, body) = request.into_parts();
         let too_large = || Denial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
         let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(|_| too_large())?.to_bytes();
@@ -141,7 +149,8 @@ impl Upstream {
         let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price).await?;
         meter.note_model(&call.model);
         let answer = self.service.stream(&call.path, headers, call.body).await;
-        if answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16())) {
+        let costs_nothing = answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16()));
+        if costs_nothing {
             charge.waive();
         }
         let answer = answer.map_err(|it| unreached(format!("the provider {it}")))?;
@@ -152,7 +161,8 @@ impl Upstream {
         Ok(self.relay(answer, call.wants_stream, charge, masker))
     }
 
-    /// Passes on each part as it arrives. The usage is counted before the program sees it.
+    /// Passes each part of the answer to the program as it arrives. The usage in a part is charged before the program
+    /// gets that part.
     fn relay(
         &self,
         answer: Response<Body>,
@@ -172,7 +182,7 @@ impl Upstream {
         });
         let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
         *response.status_mut() = head.status;
-        *response.headers_mut() = only(&RESPONSE_HEADERS, &head.headers);
+        *response.headers_mut() = keep_headers(&RESPONSE_HEADERS, &head.headers);
         response
     }
 }

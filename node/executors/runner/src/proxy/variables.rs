@@ -1,6 +1,7 @@
-//! The variables that lead ordinary programs to the proxy, and past it to their own servers. Pure.
+//! Sets the environment variables that make ordinary programs use the proxy. Pure.
 //!
-//! They only help programs. A program that ignores them finds an empty network.
+//! The variables also let a program bypass the proxy for servers that it has started inside its sandbox. They enforce
+//! nothing: a program that ignores them finds an empty network.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,11 +10,12 @@ use super::ADDRESS;
 
 /// Every Java program reads its options here.
 const JAVA_OPTIONS: &str = "JAVA_TOOL_OPTIONS";
-/// Without these, Maven ignores Java's proxy from version 3.9 on. The second one is the name in its resolver 2.
+/// Without these options, Maven 3.9 and later ignores Java's proxy settings. The second option is the same setting
+/// under its name in Maven Resolver 2.
 const MAVEN_OPTIONS: &str =
     "-Daether.connector.http.useSystemProperties=true -Daether.transport.apache.useSystemProperties=true";
 const LOOPBACK_NETWORK: &str = "127.0.0.0/8";
-/// Where a program reaches its own servers, besides the machine's name. `NO_PROXY` has this spelling.
+/// The hosts at which a program reaches its own servers, besides the machine's name. They are spelled as in `NO_PROXY`.
 const OWN_HOSTS: [&str; 5] = ["localhost", "127.0.0.1", "::1", "0.0.0.0", LOOPBACK_NETWORK];
 
 /// Whether a line of a log is only Java's notice about its options.
@@ -26,13 +28,17 @@ fn covers(entry: &str, host: &str) -> bool {
     host.ends_with(entry) || (entry == LOOPBACK_NETWORK && host.parse().is_ok_and(|it: Ipv4Addr| it.is_loopback()))
 }
 
-/// Adds the variables for a proxy that connects to the `listed` hosts. Other options of Java stay.
+/// Adds the variables for a proxy that connects to the `listed` hosts. Existing Java options are kept.
+///
+/// The program bypasses the proxy for `OWN_HOSTS` and the host name `machine`, except for entries that cover a listed
+/// host.
 pub(super) fn add(variables: &mut BTreeMap<String, String>, listed: &[&str], machine: Option<&str>) {
     let url = format!("http://{ADDRESS}");
     let is_listed = |entry: &str| listed.iter().any(|host| covers(entry, host));
     let mut direct = Vec::from_iter(OWN_HOSTS.into_iter().chain(machine).filter(|it| !is_listed(it)));
 
-    // Java adds all loopback addresses to every list but an empty one.
+    // Java adds all loopback addresses to `nonProxyHosts`, unless that list is empty. So the list must be empty if one
+    // of `OWN_HOSTS` has to go through the proxy.
     let java_direct = if OWN_HOSTS.into_iter().any(is_listed) { String::new() } else { direct.join("|") };
     let java =
         ["http", "https"].map(|it| format!("-D{it}.proxyHost={} -D{it}.proxyPort={}", ADDRESS.ip(), ADDRESS.port()));
@@ -40,10 +46,11 @@ pub(super) fn add(variables: &mut BTreeMap<String, String>, listed: &[&str], mac
     let java = format!("{earlier} {} -Dhttp.nonProxyHosts={java_direct} {MAVEN_OPTIONS}", java.join(" "));
     variables.insert(JAVA_OPTIONS.to_owned(), java.trim_start().to_owned());
 
-    // A provider's base URL is the proxy itself.
-    let own = ADDRESS.to_string();
+    // A provider's base URL is the proxy's own address. That address with its port stays direct, even if its IP is
+    // listed.
+    let proxy_address = ADDRESS.to_string();
     if is_listed(&ADDRESS.ip().to_string()) {
-        direct.insert(0, &own);
+        direct.insert(0, &proxy_address);
     }
     for (name, value) in [("http_proxy", &url), ("https_proxy", &url), ("no_proxy", &direct.join(","))] {
         variables.extend([name.to_owned(), name.to_uppercase()].map(|it| (it, value.clone())));

@@ -1,4 +1,6 @@
-//! Limits a command by a cgroup (version 2) below the one that the service manager has delegated to this process.
+//! Limits the memory and the processes of a sandboxed command with a cgroup (version 2).
+//!
+//! Each command gets a child of the cgroup that the service manager, such as systemd, has delegated to this process.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -20,11 +22,12 @@ pub(super) struct Cgroups(PathBuf);
 pub(super) struct Cgroup(PathBuf);
 
 impl Cgroups {
-    /// The cgroup of this process, if it belongs to this process alone and can limit memory and processes.
+    /// Takes over the cgroup of this process. `None` unless the cgroup belongs to this process alone, and can limit
+    /// memory and processes.
     pub(super) fn delegated() -> Option<Cgroups> {
-        let own = fs::read_to_string("/proc/self/cgroup").ok()?;
-        let folder = Path::new("/sys/fs/cgroup").join(own.lines().find_map(|it| it.strip_prefix("0::/"))?);
-        // Root owns every cgroup, delegated or not.
+        let memberships = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let folder = Path::new("/sys/fs/cgroup").join(memberships.lines().find_map(|it| it.strip_prefix("0::/"))?);
+        // Owning the folder is the sign of delegation. That does not hold for root, which owns cgroups in any case.
         let is_owner = !geteuid().is_root() && fs::metadata(&folder).ok()?.uid() == geteuid().as_raw();
         if is_owner { Cgroups::take(folder) } else { None }
     }
@@ -37,7 +40,7 @@ impl Cgroups {
         if !has("memory") || !has("pids") || read("cgroup.procs")?.trim() != id {
             return None;
         }
-        // A cgroup whose children have limits can have no process itself.
+        // Move this process into a child, because a cgroup whose children have limits cannot contain a process itself.
         fs::create_dir_all(folder.join("runner")).ok()?;
         fs::write(folder.join("runner/cgroup.procs"), id).ok()?;
         fs::write(folder.join("cgroup.subtree_control"), "+memory +pids").ok()?;
@@ -52,14 +55,14 @@ impl Cgroups {
         {
             fs::write(cgroup.0.join(name), value.to_string())?;
         }
-        // A kernel without swap has no such file.
+        // The error is ignored, because a kernel without swap has no such file.
         let _ = fs::write(cgroup.0.join("memory.swap.max"), "0");
         Ok(cgroup)
     }
 }
 
 impl Cgroup {
-    /// The file through which a process joins.
+    /// The file to which a process writes its id to join this cgroup.
     pub(super) fn members(&self) -> PathBuf {
         self.0.join("cgroup.procs")
     }

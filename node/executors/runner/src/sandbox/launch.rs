@@ -1,4 +1,8 @@
-//! Builds the command line of a sandbox.
+//! Prepares one start of a sandboxed command: its bubblewrap command line, its variables and its files.
+//!
+//! `watch` then starts the resulting `Launch`. The *host* is the runner's machine as seen from outside the sandbox, and
+//! the *tree* is the command's checkout. Without isolation, which only a development organism accepts, the same script
+//! runs directly on the host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -20,7 +24,7 @@ use tempfile::TempDir;
 use super::{Program, socket};
 use crate::config::SandboxConfig;
 
-/// What programs need of the system, where it exists. The rest of `/etc` stays hidden, because keys are there.
+/// The system paths that a command can read, if they exist. The rest of `/etc` stays hidden, because it contains keys.
 const SYSTEM: [&str; 29] = [
     "/usr",
     "/bin",
@@ -52,25 +56,30 @@ const SYSTEM: [&str; 29] = [
     "/etc/crypto-policies",
     "/etc/pki/java",
 ];
-/// How the folders of `/etc` begin that Debian's Java and Python have for each version.
+/// Name prefixes of further readable folders in `/etc`. On Debian, Java and Python have one such folder for each
+/// version.
 const VERSIONED: [&str; 2] = ["java", "python3"];
 /// The folders in which a command can write.
 const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
-/// Where a command finds its checkout, its own folder, the caches to read and to fill, its output, the files of a release,
-/// the result of its setup, the objects of the default branch, and the list of the watched files.
+/// The mount points inside the sandbox. In this order, they are for: the checkout, the command's working folder, the
+/// cache to read, the cache to fill, the output file, the files of a release, the result of the setup, the git objects
+/// of the default branch, and the list of the watched files.
 const MOUNTS: [&str; 9] =
     ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/history", "/watched"];
-/// The lower layer of an overlay, among the files of a [`Launch`].
+/// The name of an overlay's lower layer, inside the temporary folder of a [`Launch`].
 const LOWER: &str = "lower";
-/// Where a sandbox with a proxy has the runner's program, which opens the socket.
+/// Where the runner's executable is mounted in a sandbox with a proxy. It runs there to open the proxy's socket.
 const RUNNER: &str = "/redlatch-runner";
-/// User ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
+/// User ids that neither Debian nor systemd gives to an account. If the runner is root, each command runs under one of
+/// these ids.
 const USERS: Range<u32> = 60_600..61_112;
 /// A time in 2001, as `touch` reads it. The ZIP format has no time before 1980.
 const FILE_TIME: &str = "@1000000000";
-/// Runs inside: copies the checkout with its history unless an overlay is there, adds the setup's result and the cache, runs
-/// the script, and keeps the home folder if that is asked for. A file of the commit is never replaced, and what the setup has
-/// put into the home folder is not kept.
+/// The shell script that wraps the command inside the sandbox.
+///
+/// It copies the checkout with its history, unless an overlay is mounted. It unpacks the setup's result without
+/// replacing any file of the commit, and copies the cache into the home folder. Then it runs the command's script.
+/// If a cache is to be filled, it finally copies the home folder there, except for what the setup has installed.
 const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6 history=$7
 umask 022 && mkdir "$work/home" || exit
 if [ -d "$work/tree" ]; then
@@ -97,15 +106,17 @@ pub(super) struct Launch {
     /// The account that the command gets, if this process is root.
     pub(super) user: Option<u32>,
     pub(super) is_isolated: bool,
-    /// The input of the first process, through which it sends the proxy's socket.
+    /// Becomes the standard input of the first process, which sends the proxy's listening socket to the runner through
+    /// it.
     pub(super) channel: Option<UnixStream>,
-    /// Comes before `own`, so that it is dropped first.
+    /// Declared before `own`, so that the checkout is moved out of that folder before the folder is deleted.
     moved: Option<MovedTree>,
-    /// Files that the command needs until its end.
+    /// A temporary folder for files that the command needs until it ends.
     own: TempDir,
 }
 
-/// A checkout that lies alone in the lower layer of an overlay. Dropping this moves it back.
+/// A checkout that was moved into an empty folder, which becomes the lower layer of an overlay. Dropping this moves the
+/// checkout back.
 ///
 /// The overlay covers all of `/check`, because package managers make hard links from the home folder into the checkout.
 struct MovedTree {
@@ -130,7 +141,7 @@ impl Drop for MovedTree {
     }
 }
 
-/// Everything of the host that a command can read.
+/// The host's system paths and toolchains that a command can read.
 pub(super) fn visible(config: &SandboxConfig, has_network: bool) -> Vec<PathBuf> {
     let names = SYSTEM.iter().chain(has_network.then_some(&"/etc/resolv.conf"));
     let versioned = fs::read_dir("/etc").into_iter().flatten().flatten().filter(|entry| {
@@ -141,7 +152,10 @@ pub(super) fn visible(config: &SandboxConfig, has_network: bool) -> Vec<PathBuf>
 }
 
 impl Launch {
-    /// Prepares a command for a copy or an overlay of its tree. It begins with a copy of the cache `filled`, and fills `next`.
+    /// Prepares a command that runs in a copy or an overlay of its checkout.
+    ///
+    /// The command's home folder starts as a copy of the cache folder `filled`. If the command passes, its home folder
+    /// is copied to the cache folder `next`.
     pub(super) fn new(
         config: &SandboxConfig,
         is_isolated: bool,
@@ -154,7 +168,7 @@ impl Launch {
         let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
-        // A kept checkout keeps its account, because a new owner would void the remembered hash of every file.
+        // A reused checkout keeps its account, because a new owner would invalidate git's cached hash of every file.
         let owner = fs::metadata(tree).map(|it| it.uid()).ok();
         let owner = owner.filter(|it| is_isolated && USERS.contains(it));
         let user = is_host_root().then(|| owner.unwrap_or_else(random_account));
@@ -168,15 +182,16 @@ impl Launch {
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
         if program.has_overlay {
-            set_times(tree, filled.is_some() || program.installed.is_some())?;
+            let has_earlier_results = filled.is_some() || program.installed.is_some();
+            set_times(tree, has_earlier_results)?;
         }
         let moved = program.has_overlay.then(|| MovedTree::new(tree, &own.path().join(LOWER))).transpose()?;
         let history = Some(parent.join(LINKED_HISTORY)).filter(|it| it.is_dir());
         let mut launch =
             Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, moved, own };
         let tree = launch.moved.as_ref().map_or(tree, |it| it.path.as_path());
-        // In the order of `MOUNTS`.
         let [installed, history, watched] = [&program.installed, &history, &program.watched].map(Option::as_deref);
+        // `host` has the host's path for each entry of `MOUNTS`, and `inside` the path that the command sees.
         let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, installed, history, watched]
             .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
@@ -188,6 +203,7 @@ impl Launch {
         }
         let [source, work, filled, next, output, files, installed, history, watched] =
             inside.map(Option::unwrap_or_default);
+        // `ENTER` skips an empty path. A setup unpacks the archive by itself.
         let installed = if program.is_setup { PathBuf::new() } else { installed };
         let mut script = if program.is_check {
             self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
@@ -247,8 +263,10 @@ impl Launch {
         self.words.extend(words.into_iter().map(Into::into));
     }
 
-    /// Begins an outer sandbox that only adds a folder in memory for the changes of the overlay, and returns that folder.
-    /// Bubblewrap's own `--tmp-overlay` has no limit on its size.
+    /// Adds the arguments of an outer sandbox, which only mounts a tmpfs for the changes of the overlay. Returns the
+    /// folder of that tmpfs.
+    ///
+    /// Bubblewrap's own `--tmp-overlay` is not used, because its size cannot be limited.
     fn memory_folder(&mut self, config: &SandboxConfig) -> io::Result<PathBuf> {
         let folder = self.own.path().canonicalize()?.join("memory");
         let size = config.disk_bytes_max.to_string();
@@ -263,6 +281,7 @@ impl Launch {
         Ok(folder)
     }
 
+    /// Adds the arguments that start the sandbox and set its limits. `host` has the host's path for each of `MOUNTS`.
     fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 9]) -> io::Result<()> {
         let memory = command.has_overlay.then(|| self.memory_folder(config)).transpose()?;
         let has_proxy = command.proxy.is_some();
@@ -280,13 +299,14 @@ impl Launch {
             self.add(["--unshare-net"]);
         }
         match self.user {
-            // Root mounts what another account could not reach, and then gives up its rights.
+            // Bubblewrap runs as root, to mount paths that the command's account could not reach. `setpriv` below then
+            // needs these two capabilities to switch to that account.
             Some(_) => self.add(["--cap-drop", "ALL", "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]),
             None => self.add(["--unshare-user", "--disable-userns", "--cap-drop", "ALL"]),
         }
         self.system_mounts(config, has_network);
         if !has_network {
-            self.own_file("hosts", &hosts_file(config))?;
+            self.add_etc_file("hosts", &hosts_file(config))?;
         }
         self.own_mounts(host)?;
         if let Some(memory) = memory {
@@ -305,12 +325,15 @@ impl Launch {
         self.add([program("prlimit")?]);
         self.add([&format!("--nproc={processes}"), &format!("--fsize={}", config.disk_bytes_max), "--core=0"]);
         if has_proxy {
+            // Run `redlatch-runner listen` first, and then the command with an empty standard input. See `socket`.
             self.add(["/bin/sh", "-c", &format!(r#""$0" {} && exec "$@" </dev/null"#, socket::COMMAND), RUNNER]);
         }
         Ok(())
     }
 
-    /// Shows the system and the toolchains, and covers the hidden paths. The innermost of these decides about a file.
+    /// Mounts the system paths and the toolchains read-only, and covers each hidden path with an empty mount.
+    ///
+    /// If visible and hidden paths are nested, the innermost one decides whether a file can be read.
     fn system_mounts(&mut self, config: &SandboxConfig, has_network: bool) {
         self.add(["--proc", "/proc", "--dev", "/dev", "--perms", "0755", "--dir", "/var"]);
         let size = config.disk_bytes_max.to_string();
@@ -324,7 +347,8 @@ impl Launch {
         let mut made = BTreeSet::from_iter(WRITABLE.into_iter().chain(["/"]).map(Path::new));
         // The map puts a folder before its contents. A path that is in both lists is hidden.
         for (path, is_hidden) in BTreeMap::from_iter(paths.filter(|(it, _)| it.exists())) {
-            // Bubblewrap would make the folders above a mount as private as they are on the host.
+            // Create the folders above the mount, because bubblewrap would make them as private as they are on the
+            // host.
             let above = BTreeSet::from_iter(path.ancestors().skip(1));
             for folder in above.into_iter().filter(|it| made.insert(it)) {
                 self.add(["--perms", "0755", "--dir"]);
@@ -333,7 +357,8 @@ impl Launch {
             match (is_hidden, path.is_dir()) {
                 (false, _) => self.add([Path::new("--ro-bind"), path]),
                 (true, true) => self.add(["--size", "4096", "--tmpfs"]),
-                // A link would lead the mount elsewhere. Its target is hidden or absent.
+                // Skip a link, because the mount would follow it. The link's target is hidden, or absent from the
+                // sandbox.
                 (true, false) if path.is_symlink() => continue,
                 (true, false) => self.add(["--ro-bind", "/dev/null"]),
             }
@@ -341,8 +366,8 @@ impl Launch {
         }
     }
 
-    /// Shows these lines as a file in `/etc`.
-    fn own_file(&mut self, name: &str, lines: &str) -> io::Result<()> {
+    /// Writes `lines` to a temporary file, and mounts that file as `/etc/NAME` in the sandbox.
+    fn add_etc_file(&mut self, name: &str, lines: &str) -> io::Result<()> {
         let path = self.own.path().join(name);
         file::create_file(&path, lines.as_bytes(), Access::Public).map_err(io::Error::other)?;
         // A umask must not hide the file from the command's account.
@@ -351,14 +376,15 @@ impl Launch {
         Ok(())
     }
 
-    /// Takes the host's path for each of [`MOUNTS`].
+    /// Mounts the command's account files, and each of [`MOUNTS`] for which `host` has a path.
     fn own_mounts(&mut self, host: &[Option<PathBuf>; 9]) -> io::Result<()> {
         let user = self.user.unwrap_or(geteuid().as_raw());
         let group = self.user.unwrap_or(getegid().as_raw());
-        self.own_file("passwd", &format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"))?;
-        self.own_file("group", &format!("check:x:{group}:\nroot:x:0:\n"))?;
+        self.add_etc_file("passwd", &format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"))?;
+        self.add_etc_file("group", &format!("check:x:{group}:\nroot:x:0:\n"))?;
         for (host, inside) in host.iter().zip(MOUNTS) {
             let option = match inside {
+                // This folder is a tmpfs or an overlay, not a folder of the host.
                 "/check" => continue,
                 "/next-cache" | "/output" => "--bind",
                 _ => "--ro-bind",
@@ -371,28 +397,34 @@ impl Launch {
     }
 }
 
-/// The name of this machine, which a sandbox keeps. `None` if it is no host name.
+/// The host name of this machine, which is the same inside a sandbox. `None` if it is unreadable or invalid.
 fn machine_name() -> Option<String> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_owned();
     let is_valid = !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
     is_valid.then_some(name)
 }
 
-/// The host's `/etc/hosts`, after lines that lead the machine's name to the only interface of an empty network.
+/// Returns the `/etc/hosts` for a sandbox without a network, where loopback is the only interface.
+///
+/// The first lines map `localhost` and the machine's name to loopback. The host's own file follows, unless it is
+/// hidden.
 fn hosts_file(config: &SandboxConfig) -> String {
     let path = Path::new("/etc/hosts");
     let is_hidden = config.hidden.iter().any(|it| it == path);
     let of_host = if is_hidden { Vec::new() } else { fs::read(path).unwrap_or_default() };
-    let own = machine_name().map(|it| format!("127.0.0.1 {it}\n")).unwrap_or_default();
-    format!("127.0.0.1 localhost\n{own}{}", String::from_utf8_lossy(&of_host))
+    let machine_line = machine_name().map(|it| format!("127.0.0.1 {it}\n")).unwrap_or_default();
+    format!("127.0.0.1 localhost\n{machine_line}{}", String::from_utf8_lossy(&of_host))
 }
 
-/// A text as one word of the shell.
+/// Quotes a text, so that the shell reads it as one word.
 pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// The file of this program. After an upgrade, Linux marks the path, and the new file serves as well.
+/// The path of the runner's executable.
+///
+/// If an upgrade has replaced the file, Linux appends " (deleted)" to the path. The suffix is removed, because the new
+/// executable works just as well.
 fn own_program() -> io::Result<PathBuf> {
     let path = std::env::current_exe()?;
     Ok(path.to_str().and_then(|it| it.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path))
@@ -403,6 +435,7 @@ fn random_account() -> u32 {
     USERS.start + u32::from(u16::from_be_bytes([high, low])) % (USERS.end - USERS.start)
 }
 
+/// Makes `user` the owner of these paths and of everything below them.
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
     let mut find = Command::new(program("find")?);
     find.args(paths.map(std::path::absolute).collect::<io::Result<Vec<_>>>()?);
@@ -414,15 +447,17 @@ fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<(
     Ok(())
 }
 
-/// Makes this process the owner of a checkout again, after a command has read it. Git refuses that of another account.
+/// Makes this process the owner of a checkout again, after a command has read it. Git refuses to work in a checkout
+/// that another account owns.
 pub(crate) fn take_back(tree: &Path) -> io::Result<()> {
     if is_host_root() { give_to(0, [tree].into_iter()) } else { Ok(()) }
 }
 
-/// Replaces the times that earlier jobs have left in a checkout, because build tools compare them.
+/// Replaces the modification times that earlier jobs have left in a checkout, because build tools compare them.
 ///
-/// Beside a cache or the result of a setup, each file becomes as new as in a copy. Otherwise all files get [`FILE_TIME`].
-/// That changes only the new ones, so the others keep their remembered hashes.
+/// If the command also gets a cache or the result of a setup (`has_earlier_results`), every file gets the current time,
+/// as in a fresh copy. Otherwise files get [`FILE_TIME`]. Only files with a later time are then touched, so git's
+/// cached hashes of the other files stay valid.
 fn set_times(tree: &Path, has_earlier_results: bool) -> io::Result<()> {
     let mut find = Command::new(program("find")?);
     find.arg(tree);
@@ -438,13 +473,13 @@ fn set_times(tree: &Path, has_earlier_results: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// A program of the system. The variables of a command do not choose it.
+/// Finds a system program in fixed folders, so that the `PATH` of a command cannot substitute another program.
 fn program(name: &str) -> io::Result<PathBuf> {
     let mut paths = ["/usr/bin", "/usr/local/bin", "/bin"].into_iter().map(|it| Path::new(it).join(name));
     paths.find(|it| it.is_file()).ok_or_else(|| io::Error::other(format!("{name} is not installed")))
 }
 
-/// Whether this process is root, and not only in a user namespace of an ordinary account.
+/// Whether this process is root on the host. Root inside the user namespace of an ordinary account does not count.
 fn is_host_root() -> bool {
     let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     let mut ranges = map.lines().map(|it| it.split_whitespace().collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! Keeps the beginning and the end of a command's output, within the size that a gate accepts.
+//! Keeps the beginning and the end of a command's output, within the size that a git gate accepts for a log.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,12 +14,13 @@ const HEAD_BYTES: usize = 256 * 1024;
 const TAIL_BYTES: usize = 735 * 1024;
 const _: () = assert!(((HEAD_BYTES + TAIL_BYTES) as u64) < LOG_BYTES_MAX);
 
-/// The end of the output, for readers in other threads.
+/// The latest output, which other threads read while the command runs. Holds the number of dropped bytes, and the bytes
+/// after them.
 #[derive(Default)]
 pub(crate) struct LiveLog(Mutex<(u64, Vec<u8>)>);
 
 impl LiveLog {
-    /// How many bytes are left out, and the bytes after them.
+    /// Returns how many bytes were dropped from the beginning, and the output that follows them.
     pub(crate) fn end(&self) -> (u64, Vec<u8>) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -71,7 +72,8 @@ impl Log {
         self.written
     }
 
-    /// The log. It says where it is cut, and why the command was stopped.
+    /// Returns the finished log. One added line marks omitted output, and another gives the reason `stop` if the
+    /// command was stopped.
     pub(super) fn finish(mut self, stop: Option<&String>) -> Vec<u8> {
         self.add(&[], true);
         let left_out = self.written - (self.head.len() + self.tail.len()) as u64;

@@ -1,4 +1,6 @@
-//! Runs a command under bubblewrap.
+//! The sandbox: runs a check, a setup, or the program of a worker or reviewer under bubblewrap.
+//!
+//! The command sees only the following parts of the runner's machine (the *host*):
 //!
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only
@@ -10,8 +12,9 @@
 //!   listed hosts                              through the proxy, on one socket
 //! ```
 //!
-//! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog and a resource
-//! limit do. A limit on address space would break Node and Java, which reserve far more than they use.
+//! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog limits the
+//! memory, and a resource limit the processes. The address space is not limited, because Node and Java reserve far more
+//! than they use.
 
 mod cgroup;
 mod launch;
@@ -53,14 +56,15 @@ pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
 use overlay::Checkout;
 
-/// How long the trial of the sandbox may take.
+/// Time limit of the commands that test whether the sandbox and overlays work on this host.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
-/// The file in the host's checkout that asks a program to end. The sandbox shows that checkout as `/source`.
+/// The runner creates this file in the host's checkout to ask a program to end. The program sees that checkout as
+/// `/source`.
 pub(crate) const END_FILE: &str = ".git/redlatch/end";
-/// How long the program may take for that. Its proxy forwards no more calls.
+/// How long a program may take to end after `END_FILE` was created. Meanwhile its proxy forwards no model calls.
 const END_TIME_LIMIT: Duration = Duration::from_secs(120);
 
-/// Is 1 if a program needs an AppArmor profile to use a user namespace.
+/// This file contains 1 if a program needs an AppArmor profile to use a user namespace.
 const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
 
 tokio::task_local! {
@@ -74,7 +78,7 @@ pub(crate) struct Program {
     pub(crate) tree: PathBuf,
     /// Whether the command gets an overlay of the checkout in place of a copy.
     pub(crate) has_overlay: bool,
-    /// The list of the files whose reads are observed, with NUL after each path.
+    /// A file that lists the files whose reads are observed, with NUL after each path.
     pub(crate) watched: Option<PathBuf>,
     pub(crate) command: String,
     /// Lines of the shell that run before the command.
@@ -83,29 +87,31 @@ pub(crate) struct Program {
     pub(crate) after: Option<String>,
     /// Lines of the shell that run after the command, whatever its exit code.
     pub(crate) finally: Option<String>,
-    /// Whether it fails if a command inside a pipe fails.
+    /// Whether the command is a check. A check fails if any command inside one of its pipes fails.
     pub(crate) is_check: bool,
     pub(crate) cache: Cache,
     pub(crate) time_limit: Duration,
-    /// How long it may print nothing.
+    /// The command is stopped if it prints nothing for this long.
     pub(crate) idle_limit: Duration,
-    /// In addition to those of the sandbox.
+    /// Environment variables, in addition to those that the sandbox sets.
     pub(crate) variables: BTreeMap<String, String>,
-    /// The one file of the host that it can write, as `$REDLATCH_OUTPUT`.
+    /// The only file of the host that the command can write. The command finds the path in `$REDLATCH_OUTPUT`.
     pub(crate) output: Option<PathBuf>,
-    /// The release that it checks or judges.
+    /// The files of the release that the command checks or reviews.
     pub(crate) artifacts: Option<Artifacts>,
-    /// Whether it has the network, also if other commands have not.
+    /// Whether the command can use the host's network even if `sandbox.network` is off.
     pub(crate) has_network: bool,
-    /// Its only way out. With a proxy it never has the network.
+    /// If set, the command reaches other hosts only through this proxy, whatever the network settings say.
     pub(crate) proxy: Option<Arc<Proxy>>,
     /// The archive of what a setup has installed. It is unpacked before the command starts.
     pub(crate) installed: Option<PathBuf>,
-    /// Whether it is a setup, which unpacks that archive by itself.
+    /// Whether the command is a setup. A setup unpacks `installed` by itself.
     pub(crate) is_setup: bool,
-    /// Gets the output without the cut of the log, up to one byte more than a report may have.
+    /// Receives the output in one piece, whereas the log may omit the middle. Collecting stops one byte beyond the size
+    /// limit of a test report.
     pub(crate) whole_log: Option<Arc<Mutex<Vec<u8>>>>,
-    /// Whether it looks for [`END_FILE`], and so gets time to end after the proxy's limits have refused a call.
+    /// Whether the command watches for [`END_FILE`]. Such a command gets time to end by itself once the budget or the
+    /// token limit has refused a call. Any other command is killed at once.
     pub(crate) ends_on_request: bool,
     pub(crate) masker: Masker,
     pub(crate) live: Arc<LiveLog>,
@@ -152,7 +158,7 @@ impl Program {
     }
 }
 
-/// How commands are kept from the host.
+/// How commands are isolated from the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Isolation {
     /// By bubblewrap.
@@ -162,12 +168,13 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// Tries the sandbox.
+    /// Runs a trial command to find out whether bubblewrap works on this host.
     ///
     /// # Errors
     /// [`Failure`] if a toolchain is missing, or if a command could read one of the `hidden` paths.
     pub fn find(config: &SandboxConfig, hidden: &[&Path]) -> Result<Isolation, Failure> {
-        for visible in launch::visible(config, true) {
+        let has_network = true;
+        for visible in launch::visible(config, has_network) {
             let is_toolchain = config.toolchains.contains(&visible);
             let real = match visible.canonicalize() {
                 Ok(real) => real,
@@ -184,7 +191,8 @@ impl Isolation {
             let tree = folder.path().join("tree");
             fs::create_dir(&tree)?;
             let program = Program::new(&tree, "true", TRIAL_TIME_LIMIT);
-            let launch = Launch::new(config, true, &program, None, None)?;
+            let is_isolated = true;
+            let launch = Launch::new(config, is_isolated, &program, None, None)?;
             watch::run(launch, config, None, &program, &AtomicBool::new(false))
         };
         Ok(match trial() {
@@ -194,7 +202,7 @@ impl Isolation {
         })
     }
 
-    /// What an operator must know. `None` if commands are isolated.
+    /// The warning for the operator that commands run without isolation. `None` if commands are isolated.
     pub fn warning(&self) -> Option<String> {
         let Isolation::None(reason) = self else {
             return None;
@@ -202,13 +210,13 @@ impl Isolation {
         Some(format!("checks run WITHOUT isolation in this development organism ({reason}); {}", Isolation::remedy()))
     }
 
-    /// How this host gets isolation.
+    /// Tells the operator how to make isolation work on this host.
     pub fn remedy() -> &'static str {
         remedy_for(&fs::read_to_string(APPARMOR_SETTING).unwrap_or_default())
     }
 }
 
-/// Takes the content of [`APPARMOR_SETTING`].
+/// Chooses the remedy from the content of [`APPARMOR_SETTING`].
 fn remedy_for(apparmor_setting: &str) -> &'static str {
     match apparmor_setting.trim() {
         "1" => {
@@ -226,7 +234,8 @@ fn invalid(path: &Path, what: &str) -> Failure {
         .hint("correct `sandbox.toolchains`, or move the runner's files")
 }
 
-/// The sandbox of a runner.
+/// The sandbox of a runner: the state that all commands share, and whether they get a copy or an overlay of their
+/// checkout.
 pub struct Bubblewrap(Arc<Shared>, Checkout);
 
 struct Shared {
@@ -238,24 +247,25 @@ struct Shared {
     /// The results of setups. Unlike `folder`, it survives a restart.
     setups: setup::Store,
     cgroups: Option<Cgroups>,
-    /// A replaced cache stays until its last reader has ended.
+    /// The cached home folders, by their keys. A replaced folder stays on the disk until its last reader has ended.
     caches: Mutex<BTreeMap<Digest, Arc<TempDir>>>,
 }
 
 impl Bubblewrap {
-    /// Removes what an earlier process has left in `data`. The caller has locked that folder.
+    /// Creates the sandbox, and removes the work folder that an earlier process has left in `data`. The caller must
+    /// have locked `data`.
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be used.
     pub fn new(config: SandboxConfig, isolation: Isolation, data: &Path) -> Result<Bubblewrap, Failure> {
         let work = data.join("work");
         let is_isolated = isolation == Isolation::Namespaces;
-        // A part that stays does no harm.
+        // The error is ignored, because files that cannot be removed do no harm.
         let _ = fs::remove_dir_all(&work);
         let folder = if is_isolated {
             fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work))
         } else {
-            // The account of a command must reach the folder without a mount.
+            // Use the system's temporary folder, because the command's account must reach the folder without a mount.
             tempfile::tempdir()
         };
         let folder =
@@ -284,7 +294,8 @@ impl Bubblewrap {
         &self.0.dialer
     }
 
-    /// The proxy for a check or setup with these hosts. `None` if it needs none.
+    /// Creates the proxy for a check or setup that may reach `hosts`. `None` if the list is empty, or if commands can
+    /// use the host's network anyway.
     pub(crate) fn proxy_for(&self, hosts: &[Name]) -> Option<Arc<Proxy>> {
         let is_needed = self.is_confined() && !hosts.is_empty();
         is_needed.then(|| Arc::new(Proxy::new(as_typed(hosts).iter().map(String::as_str), self.dialer())))
@@ -293,12 +304,14 @@ impl Bubblewrap {
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
         let _ = IN_SETUP.try_with(|it| it.store(program.is_setup, Ordering::Relaxed));
-        // A setup is observed by the times of all files, and an overlay would have to copy each one for that.
+        // A setup always gets a copy. To observe its reads, the access times of all files are reset, and an overlay
+        // would have to copy each file for that.
         let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
         let end = self.supervise(Program { has_overlay, ..program }).await;
         end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 
+    /// Runs the program on a thread of its own, and meanwhile serves its proxy, if it has one.
     async fn supervise(&self, program: Program) -> io::Result<TaskEnd> {
         let shared = Arc::clone(&self.0);
         let is_cancelled = Arc::new(AtomicBool::new(false));
@@ -314,7 +327,7 @@ impl Bubblewrap {
         let (Some(proxy), Some(channel)) = (proxy, channel) else {
             return ended.await.map_err(io::Error::other)?;
         };
-        let budget = async {
+        let stop_at_limit = async {
             proxy.meter.exhausted().await;
             if end_file.is_some_and(|it| file::replace_file(&it, b"", Access::Private).is_ok()) {
                 world::sleep(END_TIME_LIMIT).await;
@@ -325,9 +338,9 @@ impl Bubblewrap {
         let mut end = tokio::select! {
             end = ended => end.map_err(io::Error::other)??,
             failed = socket::serve(&proxy, channel) => match failed? {},
-            never = budget => never,
+            never = stop_at_limit => never,
         };
-        // The end of a log has a verdict or a summary, so the proxy's lines come first.
+        // Put the proxy's lines at the start of the log, because a verdict or a summary is expected at the end.
         let notes = masker.masked(proxy.meter.notes().concat().as_bytes());
         live.add(&notes);
         end.log.splice(..0, notes);
@@ -339,7 +352,7 @@ impl Bubblewrap {
         self.0.caches.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
-    /// A checkout of this process or of an earlier one whose name begins with `prefix`.
+    /// Finds a remaining checkout whose name begins with `prefix`. This process or an earlier one may have left it.
     pub(crate) fn leftover(&self, prefix: &str) -> Result<Option<PathBuf>, FileError> {
         let list = |folder: &Path| {
             let paths = fs::read_dir(folder)
@@ -358,11 +371,13 @@ impl Bubblewrap {
 }
 
 impl Shared {
+    /// Runs a program, and blocks until it ends. If it was to fill a cache and has passed, stores the new cache.
     fn run(&self, program: &Program, channel: Option<UnixStream>, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         if let Cache::Replace(key) = program.cache {
             caches().remove(&key);
         }
+        // `filled` is the cache to start from. `next` is the key and the folder of the cache to fill.
         let (filled, next) = match program.cache {
             Cache::None => (None, None),
             Cache::Copy(key) => (caches().get(&key).cloned(), None),

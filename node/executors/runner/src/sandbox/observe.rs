@@ -1,4 +1,7 @@
-//! Runs a check, and sees which files it reads, what it prints, and which reports it writes.
+//! Runs a check, and observes which files it reads, what it prints, and which test reports it writes.
+//!
+//! The shell functions of `observe.sh` run in the sandbox before and after the check. They write their findings
+//! as *records* into the command's output file, which `read_records` parses.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
@@ -52,7 +55,7 @@ impl Observer for Bubblewrap {
     }
 }
 
-/// A new file with these paths, which the account of a command can read.
+/// Writes the paths into a new file that the command's account can read, with NUL after each path.
 fn write_list(folder: &Path, paths: &[Vec<u8>]) -> io::Result<NamedTempFile> {
     let mut list = NamedTempFile::new_in(folder)?;
     list.as_file().set_permissions(Permissions::from_mode(0o644))?;
@@ -60,18 +63,24 @@ fn write_list(folder: &Path, paths: &[Vec<u8>]) -> io::Result<NamedTempFile> {
     Ok(list)
 }
 
-/// The command can write this file too, so nothing in it is trusted. If it is cut, its last report is too large.
+/// Parses the records of `observe.sh`. Each record begins with a letter for its kind, and ends with NUL.
+///
+/// The command can write this file too, so nothing in it is trusted. Only twice the size limit for reports is read. If
+/// that truncates the file, its last report is too large anyway.
 fn read_records(path: &Path) -> io::Result<Observed> {
     let mut bytes = Vec::new();
     File::open(path)?.take(2 * Observed::BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let mut observed = Observed::default();
     for record in bytes.split(|it| *it == 0) {
         match (record, &mut observed.reads) {
+            // The probe has shown that the file system records reads.
             ([b'p'], reads) => *reads = Some(BTreeMap::new()),
+            // A file that was read, as `TIME ./PATH`.
             ([b'r', read @ ..], Some(reads)) => {
                 let read = String::from_utf8_lossy(read);
                 reads.extend(read.split_once(" ./").and_then(|(at, path)| Some((path.to_owned(), at.parse().ok()?))));
             }
+            // The content of a report file.
             ([b'f', content @ ..], _) if !content.is_empty() => observed.files.push(content.to_vec()),
             _ => {}
         }

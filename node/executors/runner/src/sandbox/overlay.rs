@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 
 use super::{Bubblewrap, Program, TRIAL_TIME_LIMIT};
 
-/// Uses what only some hosts offer: it changes a file, replaces a folder, and observes a read as `observe.sh` does.
+/// A script that tests what overlays support only on some hosts. It changes a file, replaces a folder, and observes a
+/// read as `observe.sh` does.
 const PROBE: &str = r#"set -e
 echo changed >>folder/file
 touch -a -d @1 folder/file
@@ -19,9 +20,10 @@ rm -r folder
 mkdir folder
 [ ! -e folder/file ]"#;
 
-/// What the commands of a sandbox get of their checkout.
+/// Whether the commands of a sandbox get a copy or an overlay of their checkout.
 pub(super) enum Checkout {
-    /// A copy. After the probe, the cell has the same sandbox with overlays, if they work.
+    /// A copy. The cell caches the result of the probe: a variant of this sandbox that uses overlays, or `None` if
+    /// overlays do not work.
     Copy(OnceLock<Option<Box<Bubblewrap>>>),
     Overlay,
 }
@@ -33,7 +35,8 @@ impl Default for Checkout {
 }
 
 impl Bubblewrap {
-    /// The same sandbox with overlays, if they work. Only the first call probes.
+    /// Returns the variant of this sandbox that uses overlays. `None` if they do not work. Only the first call runs the
+    /// probe.
     pub(super) fn overlay(&self) -> Option<&Bubblewrap> {
         let Checkout::Copy(overlay) = &self.1 else {
             return Some(self);

@@ -1,7 +1,12 @@
-//! Runs the setup of a check in a sandbox of its own, and keeps the results of protected heads on the disk.
+//! Runs the setup of a check, which installs its dependencies, in a sandbox of its own, and caches the result on the
+//! disk.
 //!
-//! A result is one tar file. Only sandboxes pack and unpack it, so the runner never follows a path that a setup has made.
-//! Behind the archive, where tar does not read, the runner appends what the setup has used, and the length of that.
+//! A *result* is one tar file with everything that the setup has installed. Only sandboxes pack and unpack it, so the
+//! runner never follows a path that a setup has made.
+//!
+//! A *fill* runs the setup on the head of a protected branch, and caches the result. A cached result *serves* another
+//! commit if that commit changes nothing that the setup has used: see `uses`. The list of what the setup has used is
+//! appended after the end of the archive, where tar does not read. The list's length follows in the last 8 bytes.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -26,21 +31,24 @@ use crate::proxy::is_java_notice;
 const SCRIPT: &str = include_str!("setup.sh");
 /// Lets a command use the programs that its setup installs: in a virtual environment, or in the home folder.
 const SET_PATH: &str = r#"PATH="$PWD/.venv/bin:$HOME/.local/bin:$PATH""#;
-/// How long a result is used. Dependencies without a lock file change, and so do toolchains.
+/// How long a cached result is used. It expires because toolchains change, and so do dependencies without a lock file.
 const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
-/// The ending of a result. Earlier builds have used others, and have not recorded what a setup uses.
+/// The file extension of a result. Files with another extension are ignored: they come from earlier builds, which did
+/// not record what a setup uses.
 const ENDING: &str = "result";
 
-/// A fill of the cache. It is set when the fill has ended, with or without a result.
+/// Lets several runs wait for one fill. The cell is set when the fill has ended, with or without a result.
 type Fill = Arc<OnceCell<()>>;
 
 /// The cached results, each in a file `KEY-COMMIT.result`.
 pub(super) struct Store {
     folder: PathBuf,
-    /// Digest of what a setup sees. With other toolchains or variables, no old result serves.
+    /// Digest of the configured toolchains and variables. It goes into each file name, so a change of these settings
+    /// invalidates all cached results.
     environment: Digest,
     bytes_max: u64,
-    /// The last fill, with its key and commit. Other runs wait for it, and do not repeat it if it has failed.
+    /// The last fill, with its key and commit. Other runs wait for this fill, and do not repeat it even if it has
+    /// failed.
     last_fill: Mutex<Option<(Digest, Bytes, Fill)>>,
 }
 
@@ -55,6 +63,7 @@ impl Store {
         }
     }
 
+    /// Returns the last fill if it has this key and commit. Otherwise replaces it by a new fill, which has not started.
     fn fill_of(&self, key: Digest, commit: &Bytes) -> Fill {
         let mut last = self.last_fill.lock().unwrap_or_else(PoisonError::into_inner);
         last.take_if(|(last_key, last_commit, _)| *last_key != key || last_commit != commit);
@@ -90,7 +99,8 @@ impl Store {
         )
     }
 
-    /// Moves a result into the cache in place of the previous one, and drops the oldest ones beyond the limit.
+    /// Appends `uses` to a result, and moves the result into the cache, where it replaces the previous one for `key`.
+    /// Then removes expired results, and the oldest results beyond the size limit.
     fn insert(&self, key: &Digest, commit: &Bytes, archive: &Path, uses: &str) -> io::Result<()> {
         let mut file = File::options().append(true).open(archive)?;
         file.write_all(&[uses.as_bytes(), &(uses.len() as u64).to_be_bytes()].concat())?;
@@ -119,7 +129,7 @@ fn failed(error: impl std::fmt::Display) -> Failure {
     Failure::new(ExitCode::Error, format!("cannot keep the files of a setup: {error}"))
 }
 
-/// What the setup behind a result has used.
+/// Reads, from the end of a result's file, what its setup has used.
 fn read_uses(result: &Path) -> io::Result<Uses> {
     let file = File::open(result)?;
     let end = file.metadata()?.len().saturating_sub(8);
@@ -131,7 +141,7 @@ fn read_uses(result: &Path) -> io::Result<Uses> {
     Ok(Uses::of(&String::from_utf8_lossy(&facts)))
 }
 
-/// Whether the environment of Python in a result can be the start of a setup for `new`.
+/// Whether a setup for the commit `new` may start from the Python environment in `result`, which was made for `old`.
 fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
     match (read_uses(result), uses::changes(git, old, new)) {
         (Ok(uses), Ok(changes)) => uses.keeps_packages(&changes),
@@ -139,7 +149,8 @@ fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
     }
 }
 
-/// Why a result does not serve `new`, if it serves `old`. `None` if it does.
+/// Assumes that `result` serves the commit `old`, and returns why it does not serve `new`. `None` if it serves `new`
+/// too.
 fn obstacle(result: &Path, git: &Git, old: &str, new: &str) -> Option<SetupEnd> {
     match (read_uses(result), uses::changes(git, old, new)) {
         (Ok(uses), Ok(changes)) => uses.obstacle(&changes),
@@ -155,7 +166,7 @@ impl Program {
     /// Lets the command use the result of a setup.
     pub(crate) fn begin_with(&mut self, archive: &Path) {
         self.installed = Some(archive.to_owned());
-        // The setup's programs come last, because they must not replace the operator's program.
+        // The setup's programs come last in `PATH`, because they must not replace the operator's program.
         self.before.insert_str(0, "PATH=\"$PATH:$PWD/.venv/bin:$HOME/.local/bin\"\n");
     }
 }
@@ -168,7 +179,7 @@ impl Bubblewrap {
         };
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         hosts.record(&proxy.traffic());
-        // A command that prints nothing must not pass because of the lines that the proxy causes.
+        // A check that prints nothing must not pass. So clear a log that has only lines caused by the proxy.
         let is_output =
             |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ") && !is_java_notice(line);
         if has_passed(&end) && !String::from_utf8_lossy(&end.log).lines().any(is_output) {
@@ -177,7 +188,7 @@ impl Bubblewrap {
         Ok(end)
     }
 
-    /// The program that runs a setup, and writes its result to a new file in `folder`.
+    /// Returns the program that runs a setup, and the new file in `folder` to which that program writes its result.
     fn setup_program(
         &self,
         tree: &Path,
@@ -187,7 +198,7 @@ impl Bubblewrap {
         is_for_cache: bool,
     ) -> Result<(Program, PathBuf), Failure> {
         let archive = folder.join("archive");
-        // A check can run under another account than its setup.
+        // Everyone may read the archive, because a check can run under another account than its setup.
         File::create(&archive).and_then(|it| it.set_permissions(Permissions::from_mode(0o644))).map_err(failed)?;
         let command = format!("{SET_PATH}\n{}", self_checking(command, Path::new("/check/pipes"))?);
         let script =
@@ -201,12 +212,12 @@ impl Bubblewrap {
         Ok((program, archive))
     }
 
-    /// Whether a setup without hosts has the network.
+    /// Whether a setup that lists no hosts can use the host's network.
     pub(crate) fn has_setup_network(&self) -> bool {
         self.0.config.setup_network || self.0.config.network
     }
 
-    /// The program of a setup that uses no cache, and the file beside `tree` that gets its result.
+    /// Returns the program of a setup that uses no cache, and the file beside `tree` that gets its result.
     pub(crate) fn lone_setup(
         &self,
         tree: &Path,
@@ -214,12 +225,14 @@ impl Bubblewrap {
         command: &str,
         hosts: &[Name],
     ) -> Result<(Program, PathBuf), Failure> {
-        // Without isolation each command has another folder, and an installation does not survive a move.
+        // This needs isolation. Otherwise each command runs at a different path, and an installation breaks when it is
+        // moved.
         let folder = tree.parent().filter(|_| self.0.is_isolated).ok_or_else(|| failed("that needs isolation"))?;
         let (program, archive) = self.setup_program(tree, time_limit, command, folder, false)?;
         Ok((Program { proxy: self.proxy_for(hosts), ..program }, archive))
     }
 
+    /// Runs the setup on `head`, and caches its result if it passes. Does nothing without isolation.
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
         if !self.0.is_isolated {
             return Ok(());
@@ -236,6 +249,10 @@ impl Bubblewrap {
         }
     }
 
+    /// Runs a check with its dependencies, which come from the cache or from a setup that runs first.
+    ///
+    /// Returns where the dependencies came from, and how the check has ended. If the setup fails, the check does not
+    /// run, and the `TaskEnd` describes the setup.
     pub(super) async fn run_after_setup(
         &self,
         mut check: Program,
@@ -243,7 +260,8 @@ impl Bubblewrap {
         setup: &Setup,
     ) -> Result<(SetupEnd, TaskEnd), Failure> {
         if !self.0.is_isolated {
-            // Each command has another folder then, and an installation does not survive a move.
+            // Run the setup and the check as one command. Without isolation each command runs at a different path, and
+            // an installation breaks when it is moved.
             let command = self_checking(&setup.command, Path::new("../setup-pipes"))?;
             let lines = format!("{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n");
             check.before.insert_str(0, &lines);
@@ -252,19 +270,19 @@ impl Bubblewrap {
         check.before.insert_str(0, &format!("{SET_PATH}\n"));
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
-        // The link keeps the result if the cache drops it meanwhile.
+        // A hard link keeps the file alive, even if the cache drops the result while this check runs.
         let link = folder.path().join("cached");
         let cached_commit =
             cached.and_then(|(path, commit)| fs::hard_link(path, &link).ok().map(|()| hex::encode(commit.0)));
         // Why this commit needs a setup of its own. `None` if the cached result serves.
-        let own_setup = match &cached_commit {
+        let rerun_reason = match &cached_commit {
             Some(commit) => obstacle(&link, &Git::in_folder(&check.tree), commit, "HEAD"),
             None => Some(SetupEnd::Ran),
         };
-        let keeps_packages = own_setup.is_some()
+        let keeps_packages = rerun_reason.is_some()
             && cached_commit.as_ref().is_some_and(|it| keeps_packages(&link, &Git::in_folder(&check.tree), it, "HEAD"));
         check.installed = cached_commit.map(|_| link);
-        if own_setup.is_some() {
+        if rerun_reason.is_some() {
             let (mut program, archive) =
                 self.setup_program(&check.tree, check.time_limit, &setup.command, folder.path(), false)?;
             // The setup gets the cached result, and the check gets the setup's new one.
@@ -280,7 +298,7 @@ impl Bubblewrap {
                 return Ok((SetupEnd::Failed, end));
             }
         }
-        Ok((own_setup.unwrap_or(SetupEnd::Cached), self.run_behind_proxy(check, hosts).await?))
+        Ok((rerun_reason.unwrap_or(SetupEnd::Cached), self.run_behind_proxy(check, hosts).await?))
     }
 }
 

@@ -1,7 +1,8 @@
-//! Gives the runner one listening socket in the empty network of a sandbox.
+//! Gives the runner's proxy a listening socket inside the otherwise empty network of a sandbox.
 //!
-//! Before the command starts, `redlatch-runner listen` runs inside. It opens the socket, sends it through its standard
-//! input, and exits. So no process relays bytes, and no other account of the host can reach the proxy.
+//! Before the command starts, `redlatch-runner listen` runs inside the sandbox. Its standard input is the *channel*, a
+//! Unix socket whose other end the runner holds. It opens the listening socket, sends the descriptor through the
+//! channel, and exits. So no process has to relay bytes, and no other account of the host can reach the proxy.
 
 use std::convert::Infallible;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -21,7 +22,7 @@ use crate::proxy::{ADDRESS, Proxy};
 /// The argument that makes the runner's program call [`listen`].
 pub(crate) const COMMAND: &str = "listen";
 
-/// Runs in the sandbox.
+/// Opens the listening socket, and sends it to the runner. Runs inside the sandbox.
 pub(crate) fn listen() -> io::Result<()> {
     let listener = std::net::TcpListener::bind(ADDRESS)?;
     let sockets = [listener.as_fd()];
@@ -32,11 +33,11 @@ pub(crate) fn listen() -> io::Result<()> {
     Ok(())
 }
 
-/// `None` if the sandbox has ended before it has sent a socket.
+/// Waits for the listening socket. `None` if the sandbox has ended without sending it.
 fn receive(channel: &UnixStream) -> io::Result<Option<std::net::TcpListener>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    // No other sandbox may inherit the socket. Only Linux has sandboxes.
+    // Set close-on-exec, so that no other sandbox inherits the socket. Other systems than Linux have no sandboxes.
     #[cfg(target_os = "linux")]
     let flags = RecvFlags::CMSG_CLOEXEC;
     #[cfg(not(target_os = "linux"))]

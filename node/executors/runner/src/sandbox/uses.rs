@@ -1,4 +1,7 @@
-//! What a cached setup has used of its checkout. Its result serves each commit that changes nothing of that.
+//! Decides whether the cached result of a setup can be reused for another commit.
+//!
+//! When `setup.sh` fills the cache, it prints *facts*: the files that the setup has read, the folders that it has
+//! listed, and the paths that it has looked for. The result *serves* each commit that changes none of these.
 
 use std::collections::BTreeSet;
 
@@ -29,19 +32,20 @@ pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<Change>, Gi
 /// The facts that `setup.sh` has printed.
 #[derive(Default)]
 pub(super) struct Uses {
-    /// Files whose content it has read.
+    /// Files whose content the setup has read.
     read: BTreeSet<String>,
-    /// Folders that it has listed. The top is empty.
+    /// Folders that the setup has listed. The root of the checkout is the empty string.
     listed: BTreeSet<String>,
-    /// Paths that it has named to the system, whether they exist or not.
+    /// Paths that the setup has passed to a system call, whether they exist or not.
     sought: BTreeSet<String>,
-    /// The same, relative to a folder that is unknown.
+    /// Like `sought`, but relative to an unknown folder. Each entry matches every path that ends with it.
     endings: BTreeSet<String>,
-    /// Whether `listed`, `sought` and `endings` are missing.
+    /// Whether the setup ran without strace, so that `listed`, `sought` and `endings` are unknown.
     is_untraced: bool,
-    /// Whether every change counts, because a fact is missing.
+    /// Whether every path counts as used, because the facts are incomplete.
     uses_everything: bool,
-    /// Whether a path has escapes, so that it matches no unusual name.
+    /// Whether a path in the facts contains a backslash escape. Such a path cannot be compared with git's paths, so
+    /// every changed path with an unusual character counts as used.
     has_escapes: bool,
 }
 
@@ -59,6 +63,7 @@ fn plain(path: &str) -> String {
 }
 
 impl Uses {
+    /// Parses the facts. Each line has a kind and, for most kinds, a path.
     pub(super) fn of(facts: &str) -> Uses {
         let mut uses = Uses { has_escapes: facts.contains('\\'), ..Uses::default() };
         for line in facts.lines() {
@@ -78,6 +83,7 @@ impl Uses {
 
     /// Why the result does not serve a commit with these changes. `None` if it does.
     pub(super) fn obstacle(&self, changes: &[Change]) -> Option<SetupEnd> {
+        // The setup has read git's history, which differs for every commit.
         if self.read.contains(".git/objects") {
             return Some(SetupEnd::Read(".git/objects".to_owned()));
         }
@@ -87,10 +93,14 @@ impl Uses {
         if !self.is_untraced {
             return None;
         }
+        // Without a trace, the setup may have looked for any path that is added or removed.
         changes.iter().find(|it| it.is_added_or_removed).map(|it| SetupEnd::Untraced(it.path.clone()))
     }
 
-    /// Whether the setup would install the same packages: of what it has read, only modules of Python have changed.
+    /// Whether the setup would install the same Python packages after these changes.
+    ///
+    /// This holds if every changed path that the setup has used is a Python module. `setup.py` does not count as a
+    /// module, because it can list packages.
     pub(super) fn keeps_packages(&self, changes: &[Change]) -> bool {
         let is_module =
             |path: &str| path.rsplit_once('.').is_some_and(|(stem, it)| it == "py" && !stem.ends_with("setup"));
@@ -98,11 +108,13 @@ impl Uses {
         !self.uses_everything && !changes.iter().any(may_name_packages)
     }
 
+    /// Whether the setup may depend on this change: it has read the file, or has looked for a path that is added or
+    /// removed.
     fn has_used(&self, Change { path, is_added_or_removed }: &Change) -> bool {
         let is_unusual = path.contains(|it: char| !it.is_ascii() || it.is_ascii_control() || "\"\\<>".contains(it));
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let mut endings = path.match_indices('/').map(|(at, _)| &path[at + 1..]).chain([path.as_str()]);
-        // Git's index lists every file.
+        // Git's index lists every file, so a setup that has read the index has looked for every path.
         let is_sought = self.read.contains(".git/index")
             || self.listed.contains(folder)
             || self.sought.contains(path)

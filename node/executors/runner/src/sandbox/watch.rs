@@ -1,4 +1,6 @@
-//! Starts a command, reads its output, and ends it at a limit.
+//! Starts the command that `launch` has prepared, reads its output, and kills it at a limit on time, output or memory.
+//!
+//! Without a cgroup, the loop here is also the *watchdog* that measures the command's memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, PipeReader, Read};
@@ -27,10 +29,10 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long output is read after the end of the command. Without isolation a daemon can keep the pipe open.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
-/// Joins a cgroup, if one is named, before anything else starts.
+/// A shell script that joins the cgroup whose member file is `$0`, unless `$0` is empty, and then becomes the command.
 const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
 
-/// Runs a command to its end. None of its processes remains.
+/// Runs a command, and blocks until it ends or is stopped. Kills its remaining processes before returning.
 pub(super) fn run(
     mut launch: Launch,
     config: &SandboxConfig,
@@ -50,7 +52,7 @@ pub(super) fn run(
     let status = loop {
         let written = log.written();
         if !read(&mut output, &mut log)? {
-            // The pipe is closed, so nothing else makes this loop wait.
+            // The pipe is closed, so `read` returns at once. Pause here to avoid a busy loop.
             std::thread::park_timeout(Duration::from_millis(2));
         } else if log.written() > written {
             written_at = Monotonic::now();
@@ -94,7 +96,7 @@ impl Drop for Process {
 
 fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Process)> {
     let (output, writer) = io::pipe()?;
-    // A command under another account opens /dev/stderr by its name.
+    // Let everyone write to the pipe, so that a command under another account can open /dev/stderr by its name.
     rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
     let mut command = Command::new("/bin/sh");
     command.args(["-c", JOIN]).arg(cgroup.map(Cgroup::members).unwrap_or_default()).args(&launch.words);
@@ -109,7 +111,7 @@ fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader
     Ok((output, Process(command.spawn()?)))
 }
 
-/// Reads what arrives within a moment. Returns whether the pipe is still open.
+/// Adds the output that arrives within `POLL_INTERVAL` to the log. Returns whether the pipe is still open.
 fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
     if !matches!(poll(&mut [PollFd::new(&*output, PollFlags::IN)], Some(&POLL_INTERVAL)), Ok(1)) {
         return Ok(true);
