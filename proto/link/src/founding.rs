@@ -1,8 +1,10 @@
 //! Lets a party of a new production organism agree to the beginning of the journal.
 //!
-//! A *word* is a party's signed agreement. A *seat* is a node, a verifier, the sentinel or the actuator.
-//! A seat says its word to every node until the journal has begun there. It reads its store before
-//! each word, and never says that a store with any memory of the organism is empty.
+//! A *word* is a party's signed agreement to the bundle. A *seat* is a node, a verifier, the sentinel or the actuator.
+//! From its start on, a seat sends its word to every node, until the journal has begun on that node.
+//!
+//! The word of a seat also states whether the seat's store is *empty*, which means that it holds nothing about the
+//! organism. The seat reads its store again before each word, so that this statement is true.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,7 +27,7 @@ pub const BUNDLE_FILE: &str = "bundle";
 
 /// Timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause between two words. A node that was restarted has forgotten the earlier one.
+/// Pause before a seat repeats its word. It must repeat the word, because a node forgets all words when it restarts.
 const REPEAT_PAUSE: Duration = Duration::from_secs(5);
 
 /// A generated client of one node.
@@ -34,7 +36,7 @@ type Client = client_type!(FoundingClient);
 /// The digest of the bundle beside a genesis file. `None` if there is no bundle.
 ///
 /// # Errors
-/// [`SetupFailure`] if the bundle cannot be read, or if it has another genesis.
+/// [`SetupFailure`] if the bundle cannot be read, or if it does not contain this genesis.
 pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<Digest>, SetupFailure> {
     let path = genesis_file.with_file_name(BUNDLE_FILE);
     let what = "bundle";
@@ -43,11 +45,11 @@ pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<D
         return Ok(None);
     };
     let envelope = Envelope::from_canonical(&bytes).ok();
-    let fitting = envelope.filter(|envelope| {
+    let matching = envelope.filter(|envelope| {
         let bundle = envelope.open::<BundleV1>();
         bundle.is_ok_and(|it| it.record().genesis == *genesis && *it.key() == genesis.key)
     });
-    match fitting {
+    match matching {
         Some(envelope) => Ok(Some(envelope.evidence_digest())),
         None => Err(SetupFailure::setting(
             "genesis",
@@ -116,7 +118,7 @@ impl FoundingNode {
         Ok(answer.into_inner().begun)
     }
 
-    /// Asks who has not agreed.
+    /// Asks the node which parties have not agreed yet.
     ///
     /// # Errors
     /// The node's status, or that of the transport.
@@ -144,9 +146,10 @@ async fn with_call_timeout<T>(call: impl Future<Output = Result<T, Status>>) -> 
     answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }
 
-/// Says the word of a seat to every node, again and again. Ends when the journal has begun on all of
-/// them, or on one of them and this seat has a memory of it. `is_empty` reads the store. Any doubt
-/// counts as a memory.
+/// Sends the word of a seat to every node, again and again. Ends when the journal has begun on all nodes. Also ends
+/// when the journal has begun on at least one node, and the seat's store is not empty.
+///
+/// `is_empty` reads the store. In case of any doubt, it must return `false`.
 pub async fn say_until_begun<F>(dialer: Dialer, nodes: BTreeMap<String, String>, speaker: Speaker, is_empty: F)
 where
     F: Fn() -> bool + Clone + Send + Sync + 'static,
@@ -165,6 +168,7 @@ where
             return;
         }
         let word = speaker.word(is_empty);
+        // An external key, such as a hardware token, has failed to sign. Try again later.
         if word.lacks_signature() {
             world::sleep(REPEAT_PAUSE).await;
             continue;
@@ -172,13 +176,13 @@ where
         let calls = waiting.into_iter().map(|node| tell(node, word.clone()));
         let answers: Vec<(FoundingNode, bool)> = join_all(calls).await;
         has_begun |= answers.iter().any(|(_, begun)| *begun);
-        let others = answers.into_iter().filter(|(_, begun)| !begun);
-        waiting = others.map(|(node, _)| node).collect();
+        let not_begun = answers.into_iter().filter(|(_, begun)| !begun);
+        waiting = not_begun.map(|(node, _)| node).collect();
         world::sleep(REPEAT_PAUSE).await;
     }
 }
 
-/// Says a word to one node. Returns whether the journal has begun there.
+/// Sends a word to one node. Returns the node, and whether the journal has begun there (`false` if the call fails).
 async fn tell(node: FoundingNode, word: Envelope) -> (FoundingNode, bool) {
     let begun = node.say(&word).await.unwrap_or_else(|status| {
         tracing::debug!(node = %node.name, %status, "the word was not received");
@@ -187,8 +191,8 @@ async fn tell(node: FoundingNode, word: Envelope) -> (FoundingNode, bool) {
     (node, begun)
 }
 
-/// What a seat does with its bundle. A seat that remembers a journal starts without a usable bundle:
-/// a stop must not depend on a file that only the beginning needs.
+/// Returns `found`, but turns an error into "no bundle" if the seat's store is not empty. Such a seat must start even
+/// with a damaged bundle, because a stop must not depend on a file that only the beginning of the journal needs.
 fn usable_bundle(
     found: Result<Option<Digest>, SetupFailure>,
     is_empty: impl Fn() -> bool,
@@ -202,8 +206,8 @@ fn usable_bundle(
     }
 }
 
-/// Lets a service that is a seat agree to the beginning. Does nothing without a bundle, because only
-/// production organisms have one.
+/// Starts the background task in which a seat sends its word. Does nothing without a bundle, because only production
+/// organisms have a bundle.
 ///
 /// # Errors
 /// [`SetupFailure`] as from [`bundle_digest`], unless the seat remembers a journal.

@@ -5,19 +5,20 @@ use std::fmt;
 use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// Reads one object. The library bounds the nesting. The caller must bound the size.
+/// Reads one JSON object as a `T`. `serde_json` limits the depth of nesting. The caller must limit the size.
 ///
 /// # Errors
 /// A message if the bytes are not one JSON object that is a `T`, or if a member occurs twice.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let Unique(value) = serde_json::from_slice(bytes).map_err(|fault| fault.to_string())?;
     if !value.is_object() {
-        // The library would accept a list of a struct's members as the struct.
+        // `serde_json` would otherwise accept an array of a struct's members as the struct.
         return Err("it is not an object".to_owned());
     }
     serde_json::from_value(value).map_err(|fault| fault.to_string())
 }
 
+/// A JSON value in which no object has the same member twice.
 struct Unique(Value);
 
 impl<'de> Deserialize<'de> for Unique {

@@ -6,16 +6,17 @@
 //!
 //! - [`nodes`] calls the nodes.
 //! - [`follow`] reads the journal.
-//! - [`accuse`] reports two histories.
-//! - [`founding`] agrees to the beginning of a journal.
+//! - [`accuse`] reports that the journal was shown in two conflicting versions.
+//! - [`founding`] lets a party agree to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
 //! - [`rebuild`] builds the commit of a landing request, and [`changed_lines`] lists what a commit changes.
-//! - [`fetch_checks`] says how git checks a fetch, and [`candidate_pack`] what can replace a fetch.
+//! - [`fetch_checks`] says how git checks a fetch, and [`candidate_pack`] says what can replace a fetch.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
-//! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] their patterns and refs.
+//! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] checks their patterns and refs.
 //!
-//! It re-exports the modules of `redlatch-base`, and with the default feature `service` those of `redlatch-service`,
-//! because they were released under these paths. Our own crates import them from where they are defined.
+//! The crate re-exports the modules of `redlatch-base`, because they were released under these paths. With the default
+//! feature `service`, it also re-exports those of `redlatch-service`. The crates of this workspace import all these
+//! modules from the crates that define them.
 //!
 //! This crate must not decide what a caller may do. Laptops build it, so its own code must not use `redlatch-service`.
 

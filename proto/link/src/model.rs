@@ -1,4 +1,7 @@
 //! Asks a language model in the format of the OpenAI or the Anthropic API, and retries while the provider is busy.
+//!
+//! Verifiers and reviewers use this module to let a model judge a change. A *provider* here is the HTTP service that
+//! runs the model, and the *key* is its API key. Most errors are plain sentences that the caller can show.
 
 mod settings;
 
@@ -17,21 +20,22 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{file, text};
 pub use settings::{Api, BadSetting, ModelConfig};
 
-/// Name of the schema.
-const ANSWER: &str = "review";
+/// The name under which a request in the OpenAI format sends the JSON schema of the answer.
+const SCHEMA_NAME: &str = "review";
 /// First pause before a retry. It doubles each time, and `Retry-After` can make it longer.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Most bytes of a response. It can contain the model's reasoning.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// Most bytes of a provider's error that are shown.
 const ERROR_BYTES_MAX: usize = 400;
-/// A word of an error is masked if it has this many characters of the key in a row. Providers quote parts of keys.
+/// A word in a provider's error is masked if it contains this many consecutive bytes of the key, because providers
+/// quote parts of keys in their errors.
 const KEY_PART_BYTES: usize = 6;
 
 /// The result of one request.
 pub type Exchange = Result<Response<Vec<u8>>, HttpError>;
 
-/// The provider was busy or unreachable until no time was left for a retry. The sentence says how.
+/// The provider was busy or unreachable until no time was left for a retry. The string describes the last failure.
 #[derive(Debug)]
 pub struct Outage(pub String);
 
@@ -53,12 +57,13 @@ pub fn object_schema(properties: Value) -> Value {
     json!({"type": "object", "properties": properties, "required": required, "additionalProperties": false})
 }
 
-/// The line before and after untrusted text. If the author cannot know the nonce, the text cannot end the data.
+/// Returns the line that marks the start and the end of untrusted text in a question. The author of that text must not
+/// know the nonce. Then the text cannot contain this line, and so cannot pretend that the untrusted part has ended.
 pub fn data_mark(nonce: &Digest) -> String {
     format!("DATA-{}", &nonce.to_string()[..24])
 }
 
-/// The key in a file that only its owner can read. `None` for an empty path.
+/// Reads the key from a file, which must be readable only by its owner. `None` for an empty path.
 ///
 /// # Errors
 /// A sentence, if the file cannot be used.
@@ -75,7 +80,7 @@ pub fn read_key(path: &Path) -> Result<Option<String>, String> {
 }
 
 impl Provider {
-    /// A model that must answer in this JSON schema. Sends nothing.
+    /// Creates the client of a model whose answers must follow this JSON schema. Sends nothing yet.
     pub fn new(config: &ModelConfig, schema: Value) -> Result<Provider, BadSetting> {
         if config.model.is_empty() {
             return Err(BadSetting::new("model", "not set: name the model"));
@@ -88,6 +93,7 @@ impl Provider {
             output_tokens_max: config.output_tokens_max,
             schema,
         };
+        // Read the key once, so that a bad key file is reported before the first question.
         provider.headers().map_err(|fault| BadSetting::new("key_file", fault))?;
         Ok(provider)
     }
@@ -103,10 +109,10 @@ impl Provider {
         &self.model
     }
 
-    /// The model's complete answer, as JSON.
+    /// Asks the model, with `system` as the system prompt. Returns the model's complete answer, as JSON.
     ///
     /// # Errors
-    /// A sentence, if there is none before `until`. It quotes the provider's error, without the key.
+    /// A sentence, if no answer arrives before `until`. It quotes the provider's error, without the key.
     pub async fn ask(&self, system: &str, question: &str, until: Monotonic) -> Result<Vec<u8>, String> {
         self.ask_through(system, question, until, |body| self.send(body)).await
     }
@@ -119,7 +125,7 @@ impl Provider {
         Ok(self.service.call(Method::POST, &self.headers()?, body, RESPONSE_BYTES_MAX).await)
     }
 
-    /// Like [`Provider::ask`], for a caller that wraps [`Provider::send`] to count or refuse each try.
+    /// Like [`Provider::ask`], for a caller that wraps [`Provider::send`] to count or refuse each request.
     pub async fn ask_through<F: Future<Output = Result<Exchange, String>>>(
         &self,
         system: &str,
@@ -130,7 +136,8 @@ impl Provider {
         self.try_ask(system, question, until, send).await?.map_err(|Outage(sentence)| sentence)
     }
 
-    /// Like [`Provider::ask_through`], but tells an outage from other faults.
+    /// Like [`Provider::ask_through`], but returns an outage as the inner error, and all other faults as the outer
+    /// error.
     pub async fn try_ask<F: Future<Output = Result<Exchange, String>>>(
         &self,
         system: &str,
@@ -150,6 +157,7 @@ impl Provider {
                     let status = answer.status().as_u16();
                     let quote = error_in(answer.body(), &key).map(|it| format!(" ({it})")).unwrap_or_default();
                     let problem = format!("the model's provider answered with status {status}{quote}");
+                    // Retry only after a timeout, a rate limit or a server error.
                     if !matches!(status, 408 | 429 | 500..) {
                         return Err(problem);
                     }
@@ -196,7 +204,7 @@ impl Provider {
                 "messages": [{"role": "system", "content": system}, question],
                 "response_format": {
                     "type": "json_schema",
-                    "json_schema": {"name": ANSWER, "strict": true, "schema": self.schema},
+                    "json_schema": {"name": SCHEMA_NAME, "strict": true, "schema": self.schema},
                 },
             }),
             Api::Anthropic => json!({
@@ -209,18 +217,18 @@ impl Provider {
         }
     }
 
-    /// The one answer in a response, if the model has finished it.
+    /// Extracts the answer from a response. Fails if the model has not finished, or if there is not exactly one answer.
     fn content(&self, body: &[u8]) -> Result<Vec<u8>, String> {
         let body: Value = json::read(body).map_err(|fault| format!("the provider's response is invalid: {fault}"))?;
-        let all = |list: &Value| list.as_array().cloned().unwrap_or_default();
-        let (end, finished, answers): (_, _, Vec<Option<String>>) = match self.api {
+        let items_of = |list: &Value| list.as_array().cloned().unwrap_or_default();
+        let (end, normal_end, answers): (_, _, Vec<Option<String>>) = match self.api {
             Api::OpenAi => {
-                let choices = all(&body["choices"]).into_iter();
+                let choices = items_of(&body["choices"]).into_iter();
                 let answers = choices.map(|it| Some(it["message"]["content"].as_str()?.to_owned()));
                 (&body["choices"][0]["finish_reason"], "stop", answers.collect())
             }
             Api::Anthropic => {
-                let texts = all(&body["content"]).into_iter().filter(|it| it["type"] == "text");
+                let texts = items_of(&body["content"]).into_iter().filter(|it| it["type"] == "text");
                 let answers = texts.map(|it| Some(it["text"].as_str()?.to_owned()));
                 (&body["stop_reason"], "end_turn", answers.collect())
             }
@@ -230,7 +238,7 @@ impl Provider {
                 "the model has not finished its answer within {} tokens: raise `output_tokens_max`",
                 self.output_tokens_max
             )),
-            _ if end != finished => Err(format!("the model has not finished its answer: it ended with {end}")),
+            _ if end != normal_end => Err(format!("the model has not finished its answer: it ended with {end}")),
             [Some(answer)] => Ok(answer.clone().into_bytes()),
             _ => Err("the provider's response does not have exactly one answer".to_owned()),
         }
@@ -241,8 +249,8 @@ impl Provider {
 fn error_in(body: &[u8], key: &str) -> Option<String> {
     let body: Value = serde_json::from_slice(body).ok()?;
     let message = [&body["error"]["message"], &body["error"], &body["message"]].into_iter().find_map(Value::as_str)?;
-    let parts = key.as_bytes().windows(key.len().clamp(1, KEY_PART_BYTES));
-    let has_key = |word: &str| parts.clone().any(|part| word.as_bytes().windows(part.len()).any(|it| it == part));
+    let key_parts = key.as_bytes().windows(key.len().clamp(1, KEY_PART_BYTES));
+    let has_key = |word: &str| key_parts.clone().any(|part| word.as_bytes().windows(part.len()).any(|it| it == part));
     let message = BoundedText::<ERROR_BYTES_MAX>::lossy(message);
     let words = message.as_str().split_whitespace().map(|it| if has_key(it) { "[masked]" } else { it });
     Some(Vec::from_iter(words).join(" "))

@@ -13,8 +13,8 @@
 //! call begins with the node that answered last.
 //!
 //! It is safe to send the same bytes again, because the journal answers a repeated command with its first outcome. The
-//! caller says in [`Retry`] whether to do so. At the deadline the error says whether nothing happened (*unavailable*)
-//! or the outcome is unknown (*indeterminate*).
+//! caller says in [`Retry`] whether to do so. A command's *key* is its subject and its event id. At the deadline, the
+//! error says whether nothing happened (*unavailable*) or the outcome is unknown (*indeterminate*).
 //!
 //! This module checks signed statuses against the node's key and the request's nonce. It returns receipts (proofs that
 //! the journal has an event) and leaves (events of the journal) unchecked. An answer documented as *unproven* is the
@@ -62,7 +62,7 @@ type Client = redlatch_base::client_type!(v1::authority_client::AuthorityClient)
 
 /// Timeout of one attempt on one node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much longer an attempt may take than the receipt that it waits for.
+/// If a node is asked to wait for a receipt, the attempt's timeout is longer than that wait by this much.
 const RECEIPT_GRACE: Duration = Duration::from_secs(2);
 
 /// The reason if the deadline passes before any node answers.
@@ -140,7 +140,7 @@ pub enum CallError {
     /// Nothing happened: the request is malformed.
     #[error("malformed request: {0}")]
     Invalid(String),
-    /// The requested data does not exist before the deadline.
+    /// The requested data did not become available before the deadline.
     #[error("not yet: {0}")]
     NotYet(String),
     /// The journal does not have the requested data.
@@ -220,8 +220,8 @@ impl Nodes {
         Ok(Nodes(Arc::new(Shared { organism, peers, preferred: AtomicUsize::new(0) })))
     }
 
-    /// Creates a link to every node of a proven roster that has a configured or an admitted address. If none has one,
-    /// they have all left, and the nodes of the latest known roster take their place.
+    /// Creates a link to every node of a proven roster that has a configured or an admitted address. If no node has an
+    /// address, all nodes of that roster have left. The client then uses the nodes of the latest known roster.
     pub fn of_roster(
         dialer: &Dialer,
         roster: &RosterV1,
@@ -244,7 +244,7 @@ impl Nodes {
         self.0.peers.iter().map(|peer| &peer.member)
     }
 
-    /// Returns the outcome of the command with this idempotency key. `None` if the journal does not know one.
+    /// Returns the outcome of the command with this idempotency key. `None` if the journal has no outcome for it.
     pub async fn outcome(
         &self,
         subject: &SubjectId,
@@ -283,8 +283,8 @@ impl Nodes {
         self.fetch_status_since(0, nonce, deadline).await
     }
 
-    /// Like [`Nodes::fetch_any_status`], for a journal that is at least in this history. A node in an earlier one has
-    /// missed a recovery, and the next node is asked.
+    /// Like [`Nodes::fetch_any_status`], but accepts only a status of `history` or of a later history. A node in an
+    /// earlier history has missed a recovery, so the next node is asked.
     pub async fn fetch_status_since(
         &self,
         history: u64,
@@ -294,7 +294,7 @@ impl Nodes {
         self.fetch_status_about(None, history, nonce, deadline).await
     }
 
-    /// Like [`Nodes::fetch_status_since`], about the scope and the effect of an intent.
+    /// Like [`Nodes::fetch_status_since`]. With an `intent`, the status also describes that intent's scope and effect.
     pub async fn fetch_status_about(
         &self,
         intent: Option<IntentDigest>,
@@ -313,6 +313,7 @@ impl Nodes {
         self.checked_status(peer, &answer.status, nonce, intent)
     }
 
+    /// Decodes a status. Checks that `peer` has signed it, for this organism, this nonce and this intent.
     fn checked_status(
         &self,
         peer: &Peer,
@@ -333,8 +334,8 @@ impl Nodes {
         }
     }
 
-    /// Returns the receipt of a leaf as text, once a head above the leaf has the cosignatures that the leaf's kind
-    /// needs: see [`redlatch_types::proven::required_signers`].
+    /// Returns the receipt of a leaf as text. Waits until a head that includes the leaf has the cosignatures that this
+    /// kind of leaf needs: see [`redlatch_types::proven::required_signers`].
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::NotYet`] if that takes longer than `deadline`.
@@ -382,8 +383,8 @@ impl Nodes {
         Ok(self.ask(request, deadline, ask).await?.1)
     }
 
-    /// Returns the state of the decision on an intent, with the answers so far, unproven. Before the decision only the
-    /// leader knows them.
+    /// Returns the state of the decision on an intent, with the answers so far, unproven. Before the decision, only the
+    /// leader knows the answers.
     pub async fn progress(&self, intent: IntentDigest, deadline: Duration) -> Result<v1::ProgressResponse, CallError> {
         let request = v1::ProgressRequest { intent_digest: intent.0.0.to_vec() };
         let ask = async |client: &mut Client, it| client.progress(it).await;
@@ -393,7 +394,7 @@ impl Nodes {
     /// Sends the leader a person's answer, or receipts that a decision needs. A repeat is safe.
     ///
     /// # Errors
-    /// [`CallError`]. Support that does not count is an answer, not an error.
+    /// [`CallError`]. If the leader does not count the support, it says so in the response. That is not an error.
     pub async fn support(
         &self,
         support: v1::support_request::Support,
@@ -424,7 +425,7 @@ impl Nodes {
         self.wait_for_rollbacks(node, executor, Duration::ZERO, deadline).await
     }
 
-    /// Like [`Nodes::rollbacks`]. A node without an open order may first `wait` for its next entry.
+    /// Like [`Nodes::rollbacks`]. If no order is open, the node may first wait up to `wait` for its next entry.
     pub async fn wait_for_rollbacks(
         &self,
         node: &str,
@@ -458,7 +459,7 @@ impl Nodes {
         Envelope::from_canonical(&answer.support).map_err(|fault| misbehaved(peer, &fault))
     }
 
-    /// Returns what one node shows about itself.
+    /// Returns what one node reports about itself.
     pub async fn cluster(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
         self.shown(node, v1::ClusterRequest::default(), deadline).await
     }
@@ -504,7 +505,7 @@ impl Nodes {
         self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, Duration::ZERO, ask).await
     }
 
-    /// Like [`Nodes::ask`], with another timeout of each attempt. The first node may delay its answer by `first_wait`.
+    /// Like [`Nodes::ask`], with its own timeout for each attempt. The first node may delay its answer by `first_wait`.
     async fn ask_with_timeout<Q: Clone, T>(
         &self,
         message: Q,
@@ -525,9 +526,10 @@ impl Nodes {
                     self.prefer(at);
                     return Ok((&self.0.peers[at], answer));
                 }
-                // Every node has an earlier build, so a retry cannot help.
+                // Every node runs an earlier build that lacks this call, so a retry cannot help.
                 Err(unknown) if lacks_call.iter().all(|lacks| *lacks) => return Err(unknown),
                 Err(unreached @ (CallError::Unavailable(_) | CallError::NotTrusted(_))) => {
+                    // An earlier answer "the data is missing" tells the caller more, so keep that error.
                     if !is_missing(&failure) {
                         failure = unreached;
                     }
@@ -619,7 +621,8 @@ fn client(link: &Link) -> Client {
     v1::authority_client::AuthorityClient::with_interceptor(link.channel(), link.interceptor())
 }
 
-/// Treats a status of an earlier history like that of a node that cannot answer. The caller checks everything else.
+/// Turns a status from before `history` into the error *unavailable*, so that the next node is asked. Checks nothing
+/// else, not even the signature.
 fn refuse_earlier(history: u64, answer: Response<v1::StatusResponse>) -> Result<Response<v1::StatusResponse>, Status> {
     let envelope = Envelope::from_canonical(&answer.get_ref().status).ok();
     let status = envelope.and_then(|it| StatusV1::from_canonical(&it.body.0).ok());
@@ -641,7 +644,7 @@ fn is_missing(error: &CallError) -> bool {
     matches!(error, CallError::Absent(_) | CallError::NotYet(_))
 }
 
-/// The error of a call whose deadline has passed.
+/// The error of a call whose deadline has passed: the rejected certificate if that was the cause, or else `failure`.
 fn timeout_error<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(
     attempts: &Attempts<F>,
     failure: CallError,

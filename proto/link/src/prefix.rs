@@ -1,7 +1,9 @@
 //! Finds resource prefixes that match nothing, and offers the right spelling.
 //!
-//! People write a set of resources as `realm:prefix`. The prefix is compared with the beginning of a path, letter by
-//! letter. So `demo:main` and `demo:refs/heads/release/*` look right, and match no branch.
+//! People write a set of resources as `realm:prefix`, which this file calls a *rule*. The prefix is compared with the
+//! beginning of a resource's path, letter by letter. So `demo:main` and `demo:refs/heads/release/*` look right, but
+//! match no branch. The client checks the rules in a proposal with this module, and the sentinel those in its
+//! configuration.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +12,7 @@ use redlatch_types::records::{CALLS, ORGANISM_REALM, RELEASES};
 
 use crate::spelling::{BRANCHES, Fault, NO_ADVICE, Remedy, explain, prefix_fault, ref_fault};
 
-/// The refs that a prefix may be about. Benchmarks use the last.
+/// The folders of refs to which a prefix may refer. Benchmarks use `refs/bench/`.
 const REF_FOLDERS: [&str; 3] = [BRANCHES, "refs/tags/", "refs/bench/"];
 /// The paths of the realm [`ORGANISM_REALM`].
 const ORGANISM_PARTS: [&str; 9] =
@@ -26,7 +28,7 @@ pub struct Realms<'a> {
 }
 
 impl<'a> Realms<'a> {
-    /// Takes a realm for a repository if one of `rules` names a ref in it.
+    /// Learns from `rules` which realms are repositories: those for which a rule's prefix begins with `refs/`.
     pub fn of_rules(rules: impl IntoIterator<Item = &'a str>) -> Realms<'a> {
         let parts = rules.into_iter().filter_map(|it| it.split_once(':'));
         let refs = parts.filter(|(_, prefix)| prefix.starts_with("refs/"));
@@ -40,7 +42,7 @@ impl<'a> Realms<'a> {
         self
     }
 
-    /// Says that no realm exists besides these and the organism.
+    /// Declares that only these realms and the organism's own realm exist. A rule with any other realm is then flawed.
     #[must_use]
     pub fn only(mut self, names: impl IntoIterator<Item = &'a str>) -> Realms<'a> {
         self.all = Some(names.into_iter().chain([ORGANISM_REALM]).collect());
@@ -50,22 +52,24 @@ impl<'a> Realms<'a> {
     /// Says why `rule` matches nothing, and what to write. `None` if it can match, or is not `realm:prefix`.
     pub fn flaw(&self, rule: &str) -> Option<String> {
         let (realm, prefix) = rule.split_once(':')?;
-        // The realm `*` includes effectors. In a named repository, `releases/` probably means branches.
+        // The resources of an effector are not git refs. `releases/` refers to them only in the realm `*`, which
+        // includes effectors. In a named repository, `releases/` probably means branches.
         let is_of_effector = prefix.starts_with(CALLS) || (realm == "*" && prefix.starts_with(RELEASES));
         let is_git =
             |realm: &str| !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
-        // `text` is the typed rule, or a correction of it. Only the typed prefix may be empty.
+        // `text` is the typed rule, or a correction of it. An empty prefix is fine if the user has typed it, but a
+        // correction must not end up with an empty prefix.
         explain(rule, |text| {
-            let (realm, own) = text.split_once(':')?;
+            let (realm, current_prefix) = text.split_once(':')?;
             if let Some(all) = self.all.as_ref().filter(|it| !it.contains(&realm)) {
-                let spelling = nearest(realm, all).map(|realm| format!("{realm}:{own}"));
+                let spelling = nearest(realm, all).map(|realm| format!("{realm}:{current_prefix}"));
                 return Some(("no other rule or subject names this realm", remedy(spelling)));
             }
             let (reason, remedy) = match realm {
                 _ if prefix.is_empty() => None,
-                ORGANISM_REALM => path_fault(own).or_else(|| part_fault(own)),
-                _ if is_git(realm) => full_ref_fault(own),
-                _ => path_fault(own),
+                ORGANISM_REALM => path_fault(current_prefix).or_else(|| part_fault(current_prefix)),
+                _ if is_git(realm) => full_ref_fault(current_prefix),
+                _ => path_fault(current_prefix),
             }?;
             Some(match remedy {
                 Remedy::Write(texts) => {
@@ -78,6 +82,7 @@ impl<'a> Realms<'a> {
     }
 }
 
+/// Suggests this spelling. Without one, gives the general advice.
 fn remedy(spelling: Option<impl Into<String>>) -> Remedy {
     spelling.map_or(Remedy::Advice(NO_ADVICE), Remedy::write)
 }
@@ -89,12 +94,14 @@ fn path_fault(prefix: &str) -> Option<Fault> {
     prefix_fault(prefix)
 }
 
+/// Finds the fault of a prefix in the organism's own realm: it must be the beginning of one of `ORGANISM_PARTS`.
 fn part_fault(prefix: &str) -> Option<Fault> {
     let exists = ORGANISM_PARTS.iter().any(|it| it.starts_with(prefix));
     (!exists).then(|| ("the organism has no such part", remedy(nearest(prefix, &ORGANISM_PARTS))))
 }
 
-/// A resource has no short form, and its prefix may end within `refs/heads/`.
+/// Finds the fault of a prefix in a repository. A resource has the full name of its ref, so the short form `main` is a
+/// fault. A prefix that ends within the name of a folder, such as `refs/he`, is fine.
 fn full_ref_fault(prefix: &str) -> Option<Fault> {
     if !prefix.is_empty() && REF_FOLDERS.iter().any(|it| it.starts_with(prefix)) {
         return None;

@@ -1,7 +1,13 @@
 //! Builds the commit of a landing request. Gates, runners and verifiers all use this code, and must get the same commit.
 //!
-//! Git merges the trees without a checkout, so nothing of the repository runs. The request supplies every other byte.
-//! It can name a commit message by its digest. The gate then supplies that message, and all others read it in the candidate.
+//! Git merges the trees without a checkout, so no code from the repository runs. Everything else that is new in the
+//! commit, such as its date, comes from the request. The request can name a commit message by its digest. The gate then
+//! supplies that message, and runners and verifiers read it from the candidate.
+//!
+//! The *change* is the commits above the request's *base*, up to the request's *head*. `onto` is the commit of the
+//! branch on which the change is put. To *pick* a commit is to apply it as `git cherry-pick` does, which makes a *copy*
+//! with another id. A parameter `below` is the commit that the change is merged with: `onto`, or a temporary stand-in
+//! for it (see `graft`).
 
 mod batch;
 
@@ -16,17 +22,17 @@ use redlatch_base::text::cut_list;
 
 /// Most commits of one change.
 const COMMITS_MAX: usize = 1_000;
-/// Most conflicting files that are named.
+/// Most conflicting files that an error lists.
 const NAMED_MAX: usize = 20;
 /// Author and committer of a merge.
 const OWN_IDENTITY: &str = "redlatch <redlatch@localhost>";
-/// Settings that a repository could otherwise have changed. `git gc` writes a commit graph, and with one, some versions
-/// of git ignore `--right-only` beside `--topo-order`.
+/// Settings for every call of git, so that a repository's own configuration cannot change the result. The commit graph,
+/// which `git gc` writes, is off: with it, some versions of git ignore `--right-only` if `--topo-order` is given too.
 const SETTINGS: [&str; 3] = ["merge.renames=true", "merge.directoryRenames=conflict", "core.commitGraph=false"];
 
 /// A repository without a working tree that has the commits of a request.
 pub trait Objects: Sync {
-    /// Runs git with this standard input. Returns how it has ended, or why it has not run.
+    /// Runs git with this standard input. Returns its exit status and output, or the reason why it could not run.
     fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>>;
 }
 
@@ -36,10 +42,10 @@ pub enum BuildError {
     /// The change does not apply.
     #[error("{0}")]
     Conflict(String),
-    /// The commit below has the change already.
+    /// The commit on which the change would be put already contains the change.
     #[error("the branch has the change already")]
     Empty,
-    /// The candidate is another commit than the built one.
+    /// The candidate differs from the built commit. Holds the id of the built commit.
     #[error("the gate has not built the requested change: the request gives commit {0}")]
     OtherCommit(String),
     /// Git has failed.
@@ -47,7 +53,7 @@ pub enum BuildError {
     Git(String),
 }
 
-/// A request on top of one commit.
+/// Builds or checks the commit for one request, on top of the commit `onto`.
 #[derive(Clone)]
 pub struct Rebuild<'a> {
     objects: &'a dyn Objects,
@@ -55,13 +61,13 @@ pub struct Rebuild<'a> {
     onto: String,
     head: String,
     reapplies_undone: bool,
-    /// What should be the message that the request names.
+    /// The supplied commit message. Before its use, it is compared with the digest in the request.
     message: Vec<u8>,
     /// The commit that is being checked.
     candidate: Option<String>,
 }
 
-/// The parts of a commit that a copy keeps. It loses its signature.
+/// The parts of a commit that are needed to copy it. A copy does not keep the commit's signature.
 struct Commit {
     tree: String,
     parent: Option<String>,
@@ -73,7 +79,7 @@ struct Commit {
 }
 
 impl<'a> Rebuild<'a> {
-    /// Runs nothing yet.
+    /// Prepares to build `request` on top of `onto`. Does not run git yet.
     pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
         let head = hex::encode(&request.head.0);
         let onto = hex::encode(&onto.0);
@@ -86,8 +92,11 @@ impl<'a> Rebuild<'a> {
         Rebuild { message, ..self.clone() }
     }
 
-    /// Also applies a commit whose copy on the branch a relay has undone. A forge moves no ref back, so git takes such a
-    /// commit for landed. A git gate uses this only at a feature level that sends undone work to persons.
+    /// Returns a builder that also applies the commits that have landed before, and that a relay has then undone.
+    ///
+    /// A forge never moves a ref back, so the relay undoes a landing with a revert. The undone copy stays on the
+    /// branch, and git would skip the commit as already landed. A git gate uses this builder only at a feature level
+    /// that sends undone work to persons.
     #[must_use]
     pub fn reapplying_undone(&self) -> Rebuild<'a> {
         Rebuild { reapplies_undone: true, ..self.clone() }
@@ -101,7 +110,7 @@ impl<'a> Rebuild<'a> {
         self.commit_after(&self.request.base).await
     }
 
-    /// Like [`Rebuild::commit`], for a request whose base has landed as this commit.
+    /// Like [`Rebuild::commit`], for a request whose base has landed as the commit `landed`.
     ///
     /// # Errors
     /// [`BuildError`] if the change does not apply, if that commit is not on the branch, or if git fails.
@@ -113,8 +122,8 @@ impl<'a> Rebuild<'a> {
         self.build().await
     }
 
-    /// Checks that a candidate is the built commit. The base need not be on the branch, because the candidate has only
-    /// the change above it. The commit of [`Rebuild::reapplying_undone`] counts too.
+    /// Checks that a candidate is the built commit. The base need not be on the branch, because the candidate adds only
+    /// the commits above the base. Also accepts the commit that [`Rebuild::reapplying_undone`] builds.
     ///
     /// # Errors
     /// [`BuildError::OtherCommit`], or any error of [`Rebuild::commit`].
@@ -122,7 +131,8 @@ impl<'a> Rebuild<'a> {
         self.restores_undone(candidate).await.map(drop)
     }
 
-    /// Like [`Rebuild::check`]. Returns whether only [`Rebuild::reapplying_undone`] gives the candidate.
+    /// Like [`Rebuild::check`]. Returns `true` if the candidate brings back undone work, that is, if only
+    /// [`Rebuild::reapplying_undone`] builds it.
     ///
     /// # Errors
     /// As for [`Rebuild::check`].
@@ -152,10 +162,12 @@ impl<'a> Rebuild<'a> {
             LandingMethod::Exact if base == onto || self.is_fast_forward().await? => head.clone(),
             LandingMethod::Exact => return Err(BuildError::Conflict(format!("the branch has moved to {onto}"))),
             _ if !self.contains(head, base).await? => return Err(not_on_branch(base)),
+            // The base is not on the branch, for example because it has landed under another id.
             _ if !self.contains(onto, base).await? => self.apply(&self.graft(base).await?).await?,
-            // A forge makes a merge commit even where a fast-forward is possible.
+            // A request with a message always gets a new commit. A forge, too, makes a merge commit even where a
+            // fast-forward is possible.
             _ if self.request.message_digest().is_some() => self.apply(onto).await?,
-            // The branch has not moved, and the head contains it. Git need not be asked again.
+            // The branch has not moved, and the head contains the base. So this is a fast-forward, without asking git.
             LandingMethod::Merge | LandingMethod::Rebase if base == onto && head != onto => head.clone(),
             LandingMethod::Merge | LandingMethod::Rebase if self.is_fast_forward().await? => head.clone(),
             _ => self.apply(onto).await?,
@@ -163,7 +175,7 @@ impl<'a> Rebuild<'a> {
         hex::decode(commit).map(Bytes).map_err(|it| BuildError::Git(it.to_string()))
     }
 
-    /// The message that the request names. `None` if it names none.
+    /// Returns the supplied message, if it has the digest in the request. `None` if the request has no such digest.
     fn requested_message(&self) -> Result<Option<Vec<u8>>, BuildError> {
         match self.request.message_digest() {
             Some(digest) if digest != Digest::of(&self.message) => {
@@ -173,20 +185,22 @@ impl<'a> Rebuild<'a> {
         }
     }
 
-    /// Whether the head is ahead of a branch that existed at the time of the request.
+    /// Whether the head is a descendant of `onto`. Always `false` if the branch does not exist, or did not exist at the
+    /// time of the request.
     async fn is_fast_forward(&self) -> Result<bool, BuildError> {
         let has_branch = !self.request.base.0.is_empty() && !self.onto.is_empty();
         Ok(has_branch && self.head != self.onto && self.contains(&self.head, &self.onto).await?)
     }
 
-    /// A commit with the files of the branch, and `base` as a second parent. Git then takes the change up to `base` for
-    /// merged, and applies only the commits above it. This commit never lands.
+    /// Writes a temporary commit that has the files of `onto`, and the parents `onto` and `base`. Git then treats
+    /// everything up to `base` as merged, and applies only the commits above `base`. This commit never lands.
     async fn graft(&self, base: &str) -> Result<String, BuildError> {
         let tree = self.read(&self.onto).await?.tree;
         self.write(&self.own(tree, ""), &[&self.onto, base]).await
     }
 
-    /// Puts the commits that `below` lacks on the branch. `below` is the head of the branch, or its graft.
+    /// Takes the commits of the change that `below` lacks, and puts them on top of `onto` by the request's method.
+    /// Returns the id of the resulting commit.
     async fn apply(&self, below: &str) -> Result<String, BuildError> {
         match self.request.method {
             _ if self.contains(below, &self.head).await? => Err(BuildError::Empty),
@@ -196,8 +210,8 @@ impl<'a> Rebuild<'a> {
         }
     }
 
-    /// The digest that persons sign: old and new object and mode of each touched path, the messages of the commits, and
-    /// the files that define these checks.
+    /// Returns the digest that persons sign to approve a change. It covers the old and new object and mode of each
+    /// touched path, the messages of the commits, and the files that define these checks.
     ///
     /// # Errors
     /// [`BuildError::Git`] if git fails.
@@ -205,13 +219,15 @@ impl<'a> Rebuild<'a> {
         let built = &hex::encode(&built.0);
         let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &self.onto, built];
         let paths = self.run(&diff, b"").await?;
-        // Only some heads need a merge commit, and its message is the agent's only if the request names it.
+        // Leave out the message of a merge commit, because the same change needs one only on some heads of the branch.
+        // If the agent has chosen that message, the request has its digest, and that digest is included.
         let last = if self.contains(built, &self.head).await? { &self.head } else { built };
         let mut messages = Vec::from_iter(self.request.message_digest().into_iter().flat_map(|it| it.0));
         let ids = self.list(&self.onto, last, &[]).await?;
         messages.extend(self.read_all(&ids, |it| Digest::of(&it.message).0).await?.concat());
         let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_patterns())));
         let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;
+        // Each entry is `MODE TYPE ID`, a tab and the path. An entry without a tab counts as defining.
         let defining = files.split_inclusive(|it| *it == 0).filter(|entry| {
             String::from_utf8_lossy(entry).split_once('\t').is_none_or(|(_, it)| is_defining(it.trim_end_matches('\0')))
         });
@@ -220,15 +236,18 @@ impl<'a> Rebuild<'a> {
         Ok(Digest::of_parts(&[b"redlatch/v1/change\0", &paths.0, &messages.0, &defining.0]))
     }
 
-    /// A rebase leaves out merges, and commits that the branch seems to have. So its result is compared with a merge.
+    /// Rebases the change, and returns the last commit. A rebase can lose work, because it leaves out merge commits,
+    /// and commits that the branch seems to have already. So its tree is compared with the tree of a merge.
     async fn rebase(&self, below: &str) -> Result<String, BuildError> {
         let has_merges = self.has_merges(below).await?;
         let rebased = match (self.merged_tree(below, &self.head).await, self.pick_all(below).await) {
             (Err(error @ BuildError::Git(_)), _) | (_, Err(error @ BuildError::Git(_))) => return Err(error),
             (Ok(merged), Ok((commit, tree))) if merged == tree => commit,
+            // The rebase fails or differs, and the change contains merge commits. Land it as a merge instead.
             (merged, _) if has_merges => return self.merge(merged?).await,
             (Ok(_), Ok(_)) => return Err(ambiguous()),
-            // The merge alone conflicts if later commits change a commit that has landed under another id.
+            // Use the result of the rebase, even if the merge conflicts. Only the merge conflicts if later commits
+            // change the work of a commit that has landed under another id.
             (_, picked) => picked.map(|(commit, _)| commit)?,
         };
         if rebased == self.onto { Err(BuildError::Empty) } else { Ok(rebased) }
@@ -248,13 +267,15 @@ impl<'a> Rebuild<'a> {
         }
     }
 
-    /// Applies these commits one by one, beginning with the tree of the branch. This defines the result of a rebase.
+    /// Applies these commits one by one, beginning with the tree of the branch. Returns the last commit and its tree.
+    /// This function defines the result of a rebase, and the faster `pick_batch` must give the same result.
     async fn pick_each(&self, ids: Vec<String>, mut tree: String) -> Result<(String, String), BuildError> {
         let mut last = self.onto.clone();
         for id in ids {
             let commit = self.read(&id).await?;
             let parent = commit.parent.clone().ok_or_else(|| BuildError::Conflict(format!("{id} has no parent")))?;
-            // A sibling with the present files makes the parent the base of the merge. Git 2.38 has no option for that.
+            // A pick is a merge whose merge base is the commit's parent, but git 2.38 has no option to set the merge
+            // base. So merge with a temporary *sibling*: a commit that has the same parent, and the current tree.
             let sibling = self.write(&self.own(tree.clone(), ""), &[&parent]).await?;
             let picked = self.merged_tree(&sibling, &id).await?;
             // Drop a commit that has become empty, but keep one that was empty before.
@@ -267,11 +288,11 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn merge(&self, tree: String) -> Result<String, BuildError> {
-        let usual = match self.request.pull_request_optional {
+        let default_message = match self.request.pull_request_optional {
             Some(number) => format!("Merge pull request {number}\n"),
             None => format!("Merge commit {}\n", self.head),
         };
-        let message = self.requested_message()?.unwrap_or(usual.into_bytes());
+        let message = self.requested_message()?.unwrap_or(default_message.into_bytes());
         self.write(&Commit { message, ..self.own(tree, "") }, &[&self.onto, &self.head]).await
     }
 
@@ -292,7 +313,7 @@ impl<'a> Rebuild<'a> {
         self.write(&squashed, &[&self.onto]).await
     }
 
-    /// The merged tree of a merge or a squash. Refuses one that loses a commit.
+    /// Returns the merged tree for a merge or a squash. Fails if that tree loses the effect of a commit.
     async fn complete_tree(&self, below: &str) -> Result<String, BuildError> {
         let tree = self.merged_tree(below, &self.head).await?;
         if self.loses_a_commit(below, &tree).await? {
@@ -301,8 +322,9 @@ impl<'a> Rebuild<'a> {
         Ok(tree)
     }
 
-    /// Whether a merged tree differs from the result of the single commits. That happens if a commit takes back an
-    /// earlier one that has landed under another id, and the request does not name that parent.
+    /// Whether a merged tree differs from the result of picking the commits one by one. That happens if a commit takes
+    /// back an earlier commit that has already landed under another id, and the request does not name that earlier
+    /// landing as its parent.
     async fn loses_a_commit(&self, below: &str, merged: &str) -> Result<bool, BuildError> {
         let has_moved = self.onto != hex::encode(&self.request.base.0);
         if !has_moved || self.list(below, &self.head, &[]).await?.len() < 2 || self.has_merges(below).await? {
@@ -311,7 +333,7 @@ impl<'a> Rebuild<'a> {
         match self.pick_all(below).await {
             Ok((_, picked)) => Ok(picked != merged),
             Err(error @ BuildError::Git(_)) => Err(error),
-            // Single commits can conflict although their sum merges well.
+            // Single commits can conflict although the whole change merges cleanly. Then check only the deletions.
             Err(_) => self.keeps_a_deleted_file(below, merged).await,
         }
     }
@@ -326,14 +348,16 @@ impl<'a> Rebuild<'a> {
         Ok(only_merged.split_inclusive(|it| *it == 0).any(|it| deleted.contains(it)))
     }
 
-    /// The commits without a copy on the branch, as `git rebase` would apply them.
+    /// Lists the commits of the change that have no copy on the branch, as `git rebase` would apply them. With
+    /// `reapplies_undone`, a copy that a relay has undone does not count.
     async fn own_commits(&self, below: &str) -> Result<Vec<String>, BuildError> {
         let undone = if self.reapplies_undone { self.undone_commits(below).await? } else { BTreeSet::new() };
         if undone.is_empty() {
             return self.list(below, &self.head, &["--no-merges", "--cherry-pick"]).await;
         }
         let mut own = self.list(below, &self.head, &["--no-merges"]).await?;
-        // Git does not say which commits are copies of each other, so each copy that still counts is compared alone.
+        // Git marks copies, but does not say which commit each one is a copy of. So take each copy on the branch that
+        // was not undone, compare it alone with the change, and drop the commits that it matches.
         for copy in self.copies(&["--left-only", &format!("{below}...{}", self.head)]).await?.difference(&undone) {
             let range = format!("{copy}...{}", self.head);
             let landed = self.copies(&["--right-only", &range, "--not", &format!("{copy}^@")]).await?;
@@ -348,7 +372,7 @@ impl<'a> Rebuild<'a> {
         Ok(String::from_utf8_lossy(&marked).lines().filter_map(|it| it.strip_prefix('=')).map(str::to_owned).collect())
     }
 
-    /// The relay's reverts that the head lacks, and the commits that they have undone.
+    /// Returns the relay's reverts that are in `below` but not in the head, with the commits that they have undone.
     async fn undone_commits(&self, below: &str) -> Result<BTreeSet<String>, BuildError> {
         let mut undone = BTreeSet::new();
         for revert in self.list(&self.head, below, &["--basic-regexp", "--grep=^The stop with latch "]).await? {
@@ -356,11 +380,12 @@ impl<'a> Rebuild<'a> {
             let Some((old, _)) = RollbackOrderV1::reverted_by(&String::from_utf8_lossy(&commit.message)) else {
                 continue;
             };
-            // An agent can write such a message too. A real revert has the files of `old`, which is its ancestor.
+            // `old` is the commit before the undone landing. An agent can write such a message too, so check the claim:
+            // a real revert has `old` as an ancestor, and has the same files as `old`.
             let old = hex::encode(old.0);
             let (is_known, _) = self.ask(&["rev-parse", "--quiet", "--verify", &format!("{old}^0")], b"").await?;
-            let is_commit = is_known && old.len() == revert.len();
-            if is_commit && self.contains(&revert, &old).await? && self.read(&old).await?.tree == commit.tree {
+            let is_full_commit_id = is_known && old.len() == revert.len();
+            if is_full_commit_id && self.contains(&revert, &old).await? && self.read(&old).await?.tree == commit.tree {
                 let listed = self.run(&["rev-list", &format!("{old}...{revert}")], b"").await?;
                 undone.extend(String::from_utf8_lossy(&listed).lines().map(str::to_owned));
             }
@@ -370,8 +395,9 @@ impl<'a> Rebuild<'a> {
 
     /// Lists the commits of `last` that `below` lacks, the oldest first.
     async fn list(&self, below: &str, last: &str, filters: &[&str]) -> Result<Vec<String>, BuildError> {
-        // A request that has waited lands with an old date. After such commits, git ends the search for `below..last`
-        // too early, and lists landed commits too. With three dots it finds the merge bases first.
+        // A built commit has the date of its request, which is old if the request has waited. Such dates make git end
+        // the search for `below..last` too early, so that it also lists landed commits. With three dots, git finds the
+        // merge bases first.
         let range = format!("{below}...{last}");
         let limit = format!("--max-count={}", COMMITS_MAX + 1);
         let arguments = ["rev-list", "--topo-order", "--reverse", "--right-only", &limit, &range];
@@ -404,6 +430,7 @@ impl<'a> Rebuild<'a> {
         Ok(is_ancestor)
     }
 
+    /// The time of the request in git's format, with a leading space. Every built commit has this committer date.
     fn date(&self) -> String {
         format!(" {} +0000", self.request.requested_at / 1_000)
     }
@@ -439,9 +466,11 @@ impl<'a> Rebuild<'a> {
         Ok(String::from_utf8_lossy(id.trim_ascii()).into_owned())
     }
 
-    /// Runs a command of git for which exit code 1 means no.
+    /// Runs a command of git for which exit code 1 means "no". Returns whether the exit code was 0, and the output. Any
+    /// other exit code is an error.
     async fn ask(&self, arguments: &[&str], input: &[u8]) -> Result<(bool, Vec<u8>), BuildError> {
-        // Git 2.43 and later then merge by the attributes of the branch. Earlier versions read no attributes.
+        // With this setting, git 2.43 and later use the branch's `.gitattributes` in merges. Earlier versions read no
+        // attributes.
         let attributes = format!("attr.tree={}", self.onto);
         let settings = Vec::from_iter(SETTINGS.into_iter().chain([attributes.as_str()]).flat_map(|it| ["-c", it]));
         let output = self.objects.git(&[&settings, arguments].concat(), input).await.map_err(BuildError::Git)?;
@@ -465,7 +494,7 @@ fn ambiguous() -> BuildError {
     BuildError::Conflict("a rebase and a merge give different results".to_owned())
 }
 
-/// All messages, and a trailer for each author but the first.
+/// Joins the messages of all commits, and adds a `Co-authored-by` trailer for each author except the first.
 fn squashed_message(commits: &[Commit]) -> Vec<u8> {
     let mut authors = Vec::new();
     for author in commits.iter().filter_map(|it| without_date(&it.author)) {

@@ -3,10 +3,14 @@
 //! People bring the habits of shells, `.gitignore` and CI files: `src/{a,b}`, `release/*`, `origin/main`. Records take such
 //! text literally, so the rule would silently apply to nothing. These functions judge only what people type. The journal
 //! does not use them, and stored definitions keep their meaning.
+//!
+//! A function `*_fault` finds one mistake in a text, and returns its reason with a remedy. A function `*_flaw` returns
+//! the whole sentence for the user.
 
 pub(crate) const BRANCHES: &str = "refs/heads/";
 const TAGS: &str = "refs/tags/";
-/// What people write before a name, and what they mean. A longer text comes before its own beginning.
+/// Pairs of a wrong beginning of a ref, and the text that replaces it. The first match wins, and case is ignored. So
+/// `refs/head/` must come before `refs/`. The first two entries catch only a wrong case.
 const WRONG_BEGINNINGS: [(&str, &str); 10] = [
     (BRANCHES, ""),
     (TAGS, TAGS),
@@ -23,7 +27,7 @@ const WRONG_BEGINNINGS: [(&str, &str); 10] = [
 const CORRECTIONS_MAX: usize = 64;
 pub(crate) const NO_ADVICE: &str = "correct or remove it";
 
-/// Why the name of a price can match no model. `None` if it can.
+/// Says why the model name in an entry of a price list can never match a model. `None` if it can match.
 pub fn price_name_flaw(name: &str) -> Option<String> {
     let is_pattern = name.contains(['*', '?', '^', '$', '|', '{', '}', ',', '\\']);
     (is_pattern || name.trim() != name).then(|| {
@@ -38,9 +42,9 @@ pub fn price_name_flaw(name: &str) -> Option<String> {
 pub(crate) type Fault = (&'static str, Remedy);
 
 pub(crate) enum Remedy {
-    /// These texts together say what was meant. They may have further faults.
+    /// The user should write all these texts instead. They may still have other faults.
     Write(Vec<String>),
-    /// A spelling would be a guess.
+    /// General advice, for cases in which any corrected spelling would be a guess.
     Advice(&'static str),
 }
 
@@ -50,7 +54,7 @@ impl Remedy {
     }
 }
 
-/// A typed path pattern as records have it: without `./` at its beginning and `/` at its end.
+/// Returns a typed path pattern in the form that records store: without `./` at its beginning and `/` at its end.
 pub fn plain_pattern(typed: &str) -> &str {
     typed.trim_start_matches("./").trim_end_matches('/')
 }
@@ -68,7 +72,8 @@ pub fn file_pattern_flaw(typed: &str) -> Option<String> {
     explain(typed, syntax_fault)
 }
 
-/// Says why the short or full beginning of the names of refs matches nothing, and what to write. `None` if it can match.
+/// Says why a prefix of refs matches nothing, and what to write. `None` if it can match. The prefix may be short
+/// (`release/`) or full (`refs/heads/release/`).
 pub fn ref_prefix_flaw(typed: &str) -> Option<String> {
     explain(typed, ref_fault)
 }
@@ -81,12 +86,13 @@ pub fn ref_name_flaw(typed: &str) -> Option<String> {
             let advice = Remedy::Advice("name one branch, such as main");
             return Some(("it is not the name of a branch", advice));
         }
-        // Git allows a single pair of braces in a name.
+        // Git allows braces in a name, except after `@`, but `ref_fault` would report them as a wildcard.
         ref_fault(it).filter(|_| !it.contains('{') || it.contains("@{"))
     })
 }
 
-/// Describes the first fault of `typed`, with the spellings that remain after all corrections.
+/// Returns the sentence that describes the first fault of `typed`. `None` if `find` finds no fault. To suggest working
+/// spellings, it applies the remedies of `find` again and again, until no fault is left or a remedy is only advice.
 pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Option<String> {
     let (reason, _) = find(typed)?;
     let mut pending = vec![typed.to_owned()];
@@ -109,7 +115,8 @@ pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Opti
     Some(format!("{typed:?} matches nothing, because {reason}: {advice}"))
 }
 
-/// The texts that a shell makes of the first `{a,b}`. Braces without a comma are a part of a name.
+/// Expands the first `{a,b}` as a shell would. `None` if there is no such list. Braces without a comma are a part of a
+/// name.
 fn alternatives(text: &str) -> Option<Vec<String>> {
     text.match_indices('}').find_map(|(end, _)| {
         let (before, list) = text[..end].rsplit_once('{')?;
@@ -133,10 +140,10 @@ fn shell_fault(text: &str) -> Option<Fault> {
 
 /// Finds the syntax of other pattern languages.
 fn syntax_fault(pattern: &str) -> Option<Fault> {
-    let is_regular = pattern.starts_with('^') || pattern.ends_with('$') || pattern.contains('|');
+    let is_regex = pattern.starts_with('^') || pattern.ends_with('$') || pattern.contains('|');
     let (reason, advice) = if pattern.starts_with('!') {
         ("a leading ! would exclude nothing", "list the paths that you mean")
-    } else if is_regular {
+    } else if is_regex {
         ("a pattern is no regular expression", "use *, ** and ?, and one pattern for each alternative")
     } else if has_class(pattern) {
         ("brackets are no set of characters", "write ? for one character, or one pattern for each")
@@ -146,7 +153,8 @@ fn syntax_fault(pattern: &str) -> Option<Fault> {
     Some((reason, Remedy::Advice(advice)))
 }
 
-/// Whether brackets are meant as a set: `[0-9]`, `[!a]`, `[Mm]` or `*.[ch]`. Names such as `app/[id]` are common.
+/// Whether brackets are meant as a set of characters: `[0-9]`, `[!a]`, `[Mm]` or `*.[ch]`. Other brackets are accepted,
+/// because file names such as `app/[id]` are common.
 fn has_class(pattern: &str) -> bool {
     pattern.match_indices('[').any(|(at, _)| {
         let Some((set, _)) = pattern[at + 1..].split_once(']') else {
@@ -159,7 +167,7 @@ fn has_class(pattern: &str) -> bool {
     })
 }
 
-/// Finds places that no commit has.
+/// Finds paths that cannot occur in a commit, such as an absolute path or `.git`.
 fn place_fault(pattern: &str) -> Option<Fault> {
     let has = |name: &str| pattern.split('/').any(|it| it == name);
     Some(if matches!(pattern, "" | "." | "...") {
@@ -179,7 +187,7 @@ fn place_fault(pattern: &str) -> Option<Fault> {
     })
 }
 
-/// Finds what a prefix would have to contain literally.
+/// Finds wildcards and other shell syntax in a prefix. A prefix is compared literally, so these match nothing.
 pub(crate) fn prefix_fault(prefix: &str) -> Option<Fault> {
     shell_fault(prefix).or_else(|| {
         let (literal, rest) = prefix.split_at(prefix.find(['*', '?', '[', '{'])?);
@@ -191,7 +199,8 @@ pub(crate) fn prefix_fault(prefix: &str) -> Option<Fault> {
     })
 }
 
-/// The fault of a short or full prefix of refs. Below `refs/heads/`, every name that git allows counts as meant.
+/// Finds the fault of a short or full prefix of refs. After `refs/heads/`, every name that git allows is taken as
+/// intended, even one such as `origin/main`.
 pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
     if prefix.is_empty() {
         return Some(("it is empty", Remedy::write(BRANCHES)));
@@ -204,6 +213,7 @@ pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
     })
 }
 
+/// Finds a wrong beginning of a ref, such as `HEAD`, `origin/` or `refs/head/`.
 fn beginning_fault(prefix: &str) -> Option<Fault> {
     // Benchmarks use `refs/bench/`.
     if [BRANCHES, TAGS, "refs/bench/"].iter().any(|it| prefix.starts_with(it)) {
@@ -212,9 +222,9 @@ fn beginning_fault(prefix: &str) -> Option<Fault> {
     if prefix == "HEAD" {
         return Some(("HEAD is no branch", Remedy::Advice("name the branch, such as main")));
     }
-    let of_remote = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
-    let of_remote = of_remote.and_then(|it| it.split_once('/')).map(|(_remote, name)| name);
-    if let Some(name) = of_remote.or(prefix.strip_prefix("origin/")) {
+    let remote_branch = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
+    let remote_branch = remote_branch.and_then(|it| it.split_once('/')).map(|(_remote, name)| name);
+    if let Some(name) = remote_branch.or(prefix.strip_prefix("origin/")) {
         return Some(("only a clone has the name of a remote before a branch", Remedy::write(name)));
     }
     let meant = match prefix {

@@ -1,4 +1,5 @@
-//! Recognises the calls that matter in a test: assertions, and those that end a run.
+//! Recognises the calls that matter in a test: assertions, and *switches*. A switch is a call that can switch off other
+//! tests, because it ends the test run early or selects only some tests.
 
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{Node, flat};
@@ -15,8 +16,9 @@ pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
     statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
 }
 
-/// The first call among the tokens that ends a test run early, or selects some of its tests.
+/// Returns a switch that occurs among the tokens, with spaces between its own tokens. `None` if there is no switch.
 pub(crate) fn switch_in(tokens: &[&str], language: Language) -> Option<&'static str> {
+    // `|` separates the switches, and a space separates the tokens of one switch.
     let switches = match language {
         Python => "os . _exit|pytest . exit",
         JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
@@ -27,8 +29,8 @@ pub(crate) fn switch_in(tokens: &[&str], language: Language) -> Option<&'static 
     switches.split('|').find(|it| has(tokens, it))
 }
 
-/// Whether the tokens contain those of `row`, which are separated by spaces.
-fn has(tokens: &[&str], row: &str) -> bool {
-    let row = Vec::from_iter(row.split(' '));
-    tokens.windows(row.len()).any(|it| it == row)
+/// Whether `tokens` contains this sequence of tokens. Spaces separate the tokens in `sequence`.
+fn has(tokens: &[&str], sequence: &str) -> bool {
+    let sequence = Vec::from_iter(sequence.split(' '));
+    tokens.windows(sequence.len()).any(|it| it == sequence)
 }

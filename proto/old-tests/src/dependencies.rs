@@ -1,9 +1,13 @@
 //! Decides whether changed manifests, lock files and other defining paths redefine a check.
+//!
+//! A *manifest* here is a package's file such as `Cargo.toml` or `package.json`. A change *redefines* a check if it can
+//! alter what the check does, so that persons must see the change. Each reason for that is a *cause*.
 
 use crate::syntax::is_among;
 use crate::{Matcher, TestFiles, descriptions, locks, manifests, paths};
 
-/// Most bytes of the causes that one sentence names. The count of the others must still fit into a receipt's note.
+/// Most bytes of the causes that one sentence lists. The sentence must fit into a receipt's note, together with the
+/// number of the omitted causes.
 const CAUSES_BYTES_MAX: usize = 200;
 
 /// Whether a file is a manifest or a lock file that [`TestFiles::redefinition`] understands.
@@ -13,8 +17,9 @@ pub fn lists_dependencies(path: &str) -> bool {
 }
 
 impl TestFiles<'_> {
-    /// Why the candidate redefines a check with these defining paths. A higher version of a dependency does not.
-    /// The sentence names all causes that fit, and counts the others.
+    /// Returns a sentence that says why the candidate redefines a check with these defining paths, or `None` if it does
+    /// not. A higher version of a dependency is no redefinition. The sentence lists all causes that fit, and gives the
+    /// number of the others.
     pub fn redefinition(&self, is_defining: Matcher<'_>) -> Option<String> {
         let mut causes = self.changed_paths().flat_map(|it| self.causes_in(it, is_defining)).peekable();
         let mut sentence = causes.next()?;
@@ -27,7 +32,7 @@ impl TestFiles<'_> {
         })
     }
 
-    /// How one changed file redefines the check.
+    /// Lists the ways in which one changed file redefines the check. Empty if the change is harmless.
     fn causes_in(&self, path: &str, is_defining: Matcher<'_>) -> Vec<String> {
         let (folder, name) = paths::split(path);
         let texts = match (self.text(&self.old, path), self.text(&self.new, path)) {
@@ -44,6 +49,7 @@ impl TestFiles<'_> {
             }
             return vec![format!("{path} defines this check and has changed")];
         }
+        // Any other file matters only if it is the lock file of a manifest that defines the check.
         if !locks::manifest_of(name).is_some_and(|it| is_defining(&format!("{folder}{it}"))) {
             return Vec::new();
         }

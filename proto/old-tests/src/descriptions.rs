@@ -17,7 +17,7 @@ const CLASSIFIERS: [&str; 10] = [
     "Topic",
     "Typing",
 ];
-/// The list omits `url`, because a script may download from it.
+/// Keys that only describe a package. `url` is not among them, because a script may download from that address.
 const DESCRIPTIVE_KEYS: &str = "description summary keywords classifiers license homepage author author_email email \
     maintainer maintainer_email python_requires required_ruby_version bug_tracker_uri changelog_uri documentation_uri \
     funding_uri homepage_uri source_code_uri rubygems_mfa_required";
@@ -59,7 +59,8 @@ fn settings(text: &str) -> Vec<&str> {
 fn code(text: &str) -> Vec<&str> {
     let mut kept: Vec<&str> = Vec::new();
     for line in text.split(['\n', '\r']) {
-        // A new line here would take the place of a value, as after `files =`.
+        // After an unfinished line such as `files =`, keep even a descriptive line. An inserted line would become the
+        // value there.
         let continues = kept.last().is_some_and(|it| it.trim_end().ends_with(['\\', '=', '>', '<', '+', '&', '.']));
         if continues || !describes(line.trim()) {
             kept.push(line);
@@ -72,7 +73,8 @@ fn describes(line: &str) -> bool {
     line.is_empty() || is_plain_comment(line) || is_classifier(line) || assigns_description(line)
 }
 
-/// Inside a string, a quote or a brace in such a line could start code. `coding` changes how the file is read.
+/// Whether a line is a comment that cannot have any effect. A line that looks like a comment may be inside a multi-line
+/// string, where a quote or a brace could start code. A comment with `coding` changes how the file is decoded.
 fn is_plain_comment(line: &str) -> bool {
     line.strip_prefix("# ").is_some_and(|it| is_plain(it) && !it.contains("coding"))
 }
@@ -87,12 +89,14 @@ fn assigns_description(line: &str) -> bool {
     let Some((target, value)) = line.split_once('=') else { return false };
     let target = target.trim_end();
     let member = ["s.", "spec.", "gem."].into_iter().find_map(|it| target.strip_prefix(it));
-    // Without a comma, the line would set a variable that other code reads.
+    // Except for a member of the gemspec, the line must end with a comma, so that it is an argument or a table entry.
+    // Without the comma, it would set a variable that other code can read.
     let key = member.or(line.ends_with(',').then(|| literal(target).unwrap_or(target)));
     key.is_some_and(is_descriptive) && literal(value.trim_start_matches('>').trim_end_matches(',').trim()).is_some()
 }
 
-/// The text of a string without escapes and without code.
+/// Returns the text inside a string literal. `None` if `code` is no literal, or could have escapes or interpolated
+/// code.
 fn literal(code: &str) -> Option<&str> {
     let text = ['"', '\''].into_iter().find_map(|quote| code.strip_prefix(quote)?.strip_suffix(quote))?;
     is_plain(text).then_some(text)

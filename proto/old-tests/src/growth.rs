@@ -1,27 +1,30 @@
 //! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
+//!
+//! Such a test still demands all that it has demanded before, so a lenient comparison does not report it as changed.
 
 use crate::calls::{asserts, switch_in};
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, statements};
 use crate::tables::Tables;
 
-/// Marks of a test that must fail. One more assertion could become its failure.
+/// Words that mark a test that is expected to fail. Such a test may not grow, because a new assertion could supply the
+/// expected failure, and so hide that the old statements do not fail.
 const FAILING_MARKS: &str = "should_panic xfail expectedFailure failing fails";
-/// Statements that also affect the lines above them, or continue the previous statement.
+/// The first words of statements that also affect the lines above them, or that continue the previous statement.
 const REACHING_BACK: &str = "except else elif finally catch fn function async class var use import struct enum impl trait \
     mod static type macro_rules global nonlocal";
 /// Words that end or skip a test, or keep its body from running.
 const ENDING_WORDS: &str = "yield done resolve exit skip skipTest Skip Skipf SkipNow assumeTrue assumeFalse";
-/// The tokens of `Ok(())`.
+/// The tokens of `Ok(())`. An empty token closes a bracket.
 const OK_UNIT: [&str; 5] = ["Ok", "(", "(", "", ""];
 
-/// The rules for one file.
+/// Decides which growth is harmless in one file.
 pub(crate) struct Growth<'a> {
     language: Language,
     tables: Tables<'a>,
 }
 
-/// The block of a test that must pass. `None` for every other statement.
+/// Returns the body, if the statement is a test that is expected to pass. `None` for every other statement.
 pub(crate) fn test_body<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Option<&'n Node<'a>> {
     let (last, head) = nodes.split_last()?;
     let head = flat(head, None);
@@ -48,17 +51,19 @@ impl<'a> Growth<'a> {
         let (old_cases, old_rest) = self.split_cases(old);
         let (new_cases, new_rest) = self.split_cases(new);
         let body = test_body(old, self.language).filter(|it| !self.returns_its_verdict(old, it));
-        has_all(&old_cases, &new_cases) && self.is_same(&old_rest, &new_rest, body)
+        has_all(&old_cases, &new_cases) && self.is_same_or_grown(&old_rest, &new_rest, body)
     }
 
-    /// Whether a test is like `fn a() -> Result<()> { verify_that!(b) }`. One more statement would discard that result.
+    /// Whether a test's last expression decides its result, as in `fn a() -> Result<()> { verify_that!(b) }`. Such a
+    /// test may not get more statements, because the result of that expression would then be discarded.
     fn returns_its_verdict(&self, test: &[Node<'_>], body: &Node<'_>) -> bool {
         self.language == Rust
             && test.windows(2).any(|it| it[0].text == "-" && it[1].text == ">")
             && statements(&body.inner, Rust).last().is_none_or(|it| flat(it, None) != OK_UNIT)
     }
 
-    /// Rust's attributes that each add a case, and the other nodes.
+    /// Splits a statement into the tokens of its attributes `#[case(…)]` and `#[test_case(…)]`, and all other nodes. In
+    /// Rust, each such attribute adds one case to a test.
     fn split_cases<'n, 'b>(&self, nodes: &'n [Node<'b>]) -> (Vec<Vec<&'b str>>, Vec<&'n Node<'b>>) {
         let mut cases = Vec::new();
         let mut rest: Vec<&Node> = Vec::new();
@@ -74,7 +79,7 @@ impl<'a> Growth<'a> {
     }
 
     /// Whether the nodes differ only by more rows in tables, and by more assertions at the end of `body`.
-    fn is_same(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
+    fn is_same_or_grown(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
         let is_kept = |at: usize| {
             let before = old[at];
             let after = new[at];
@@ -87,12 +92,13 @@ impl<'a> Growth<'a> {
             if self.tables.contains(old, at) && has_all(&rows(before), &rows(after)) {
                 return true;
             }
-            self.is_same(&Vec::from_iter(&before.inner), &Vec::from_iter(&after.inner), body)
+            self.is_same_or_grown(&Vec::from_iter(&before.inner), &Vec::from_iter(&after.inner), body)
         };
         old.len() == new.len() && (0..old.len()).all(is_kept)
     }
 
-    /// Whether the body of a test keeps its statements, and gets at most some more that end with an assertion.
+    /// Whether the new body of a test begins with all statements of the old body. If statements were appended, each
+    /// must be harmless, and the last one must be an assertion.
     fn only_appends(&self, old: &Node<'_>, new: &Node<'_>) -> bool {
         let mut old = statements(&old.inner, self.language);
         let mut new = statements(&new.inner, self.language);
@@ -103,8 +109,9 @@ impl<'a> Growth<'a> {
         if old_has_result != new_has_result || new.len() < old.len() {
             return false;
         }
-        let is_kept =
-            |(old, new): (&&[Node], &&[Node])| self.is_same(&Vec::from_iter(*old), &Vec::from_iter(*new), None);
+        let is_kept = |(old, new): (&&[Node], &&[Node])| {
+            self.is_same_or_grown(&Vec::from_iter(*old), &Vec::from_iter(*new), None)
+        };
         let added = &new[old.len()..];
         old.iter().zip(&new).all(is_kept)
             && added.iter().all(|it| self.stays_local(it))
@@ -122,6 +129,7 @@ impl<'a> Growth<'a> {
     }
 }
 
+/// The tokens of each element of a list.
 fn rows<'a>(list: &Node<'a>) -> Vec<Vec<&'a str>> {
     list.inner.split(|it| it.text == ",").filter(|it| !it.is_empty()).map(|it| flat(it, None)).collect()
 }

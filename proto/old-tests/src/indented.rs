@@ -1,10 +1,14 @@
 //! Recognises new tests in Ruby, C, C++, C# and PHP by their first line and their indentation.
+//!
+//! The crate has no parser for these languages. So a lenient comparison removes the new tests from the candidate's
+//! file, and requires that the remaining lines equal those of the old file.
 
 use std::collections::BTreeSet;
 
 use crate::paths;
 use crate::syntax::is_among;
 
+/// The file extensions of these languages.
 const ENDINGS: &str = "rb c cc cpp cxx cs php";
 /// How a call begins that defines a test in Ruby.
 const RUBY_STARTS: [&str; 7] = ["it ", "it(", "specify ", "describe ", "context ", "test ", "test("];
@@ -16,7 +20,7 @@ const C_STARTS: [&str; 6] = ["TEST(", "TEST_F(", "TEST_P(", "TEST_CASE", "SCENAR
 const C_FUNCTIONS: [&str; 4] = ["void test", "static void test", "int test", "static int test"];
 /// Attributes that make the next method a test.
 const TEST_MARKS: &str = "Fact Theory Test TestCase TestCaseSource TestMethod DataTestMethod";
-/// How a line begins that a new test needs elsewhere in its file.
+/// The beginnings of *companions*: lines that a new test needs elsewhere in its file. They may be added too.
 const COMPANIONS: [&str; 3] = ["RUN_TEST(", "#include <", "using System"];
 
 pub(crate) fn is_known(path: &str) -> bool {
@@ -28,20 +32,22 @@ pub(crate) fn is_known(path: &str) -> bool {
 pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
     let (_, ending) = paths::stem(path);
     let old = after_copyright(old);
-    let known = BTreeSet::from_iter(old.iter().map(|it| identity(it)));
-    let is_new = |line: &str| !known.contains(identity(line));
+    let old_identities = BTreeSet::from_iter(old.iter().map(|it| identity(it)));
+    let is_new = |line: &str| !old_identities.contains(identity(line));
+    // The lines of `new` without the new tests and their companions.
     let mut kept: Vec<&&str> = Vec::new();
     let mut rest = after_copyright(new);
     while !rest.is_empty() {
-        let (above, from_header) = rest.split_at(rest.iter().take_while(|it| is_annotation(it)).count());
+        let (annotations, from_header) = rest.split_at(rest.iter().take_while(|it| is_annotation(it)).count());
         let Some(header) = from_header.first() else { break };
-        let is_test = starts_test(ending, header.trim()) || above.iter().any(|it| is_test_mark(it));
+        let is_test = starts_test(ending, header.trim()) || annotations.iter().any(|it| is_test_mark(it));
+        // Skip a new test with its annotations. A line that ends with `;` is only a declaration or a call.
         if is_test && !header.ends_with(';') && is_new(header) {
             rest = &from_header[block_length(from_header)..];
             continue;
         }
         let is_companion = is_new(header) && COMPANIONS.iter().any(|it| header.trim().starts_with(it));
-        kept.extend(above);
+        kept.extend(annotations);
         if !is_companion {
             kept.push(header);
         }
@@ -50,17 +56,19 @@ pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
     kept.into_iter().chain(rest).eq(old)
 }
 
-/// The lines after a first comment `/* … */` with a copyright notice.
+/// Skips a copyright notice in a comment `/* … */` at the top of the file. Without such a notice, returns all lines.
 fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
     let Some(last) = lines.iter().position(|it| it.contains("*/")) else { return lines };
     let comment = lines[..=last].join("\n");
     let text = comment.strip_prefix("/*").and_then(|it| it.strip_suffix("*/")).unwrap_or_default();
-    // A backslash can join `*` and `/` across two lines, and PHP runs what follows `<?`.
+    // The comment must not hide code. A backslash can join `*` and `/` across two lines, and PHP runs what follows
+    // `<?`.
     let is_notice = text.contains("Copyright") && !["*/", "\\", "<?"].iter().any(|it| text.contains(it));
     if is_notice { &lines[last + 1..] } else { lines }
 }
 
-/// What tells a line from others. A second method of Ruby with the same name replaces the first, so only its name counts.
+/// Returns the text by which a line is recognised as old: usually the whole trimmed line. For a `def` of Ruby it is
+/// only the method's name, because a second method with the same name replaces the first.
 fn identity(line: &str) -> &str {
     line.trim().strip_prefix("def ").map_or(line.trim(), |it| split_word(it.trim_start()).0)
 }
@@ -96,7 +104,7 @@ fn is_annotation(line: &str) -> bool {
     ["[", "#[", "# ", "//", "/**", "* "].iter().any(|it| line.starts_with(it)) || matches!(line, "*" | "*/")
 }
 
-/// The lines of the block with which `lines` begins, including its closing line.
+/// Counts the lines of the block with which `lines` begins, including its closing line.
 fn block_length(lines: &[&str]) -> usize {
     let indent = |line: &str| line.len() - line.trim_start().len();
     let level = indent(lines[0]);

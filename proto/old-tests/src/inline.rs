@@ -1,4 +1,7 @@
-//! Finds the tests inside a source file of Rust.
+//! Finds the tests inside a Rust source file, such as a `#[cfg(test)] mod tests`, and can replace them with others.
+//!
+//! `sources.rs` uses this to compare the tests of two versions, and to *restore* the base's tests in the candidate's
+//! file for a second run. An *outer* item is a test item at the top level of the file, and not inside another module.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,12 +12,12 @@ use crate::syntax::{Node, flat, is_among, parse, statements};
 /// The items of a file that only a build of its tests compiles.
 pub(crate) struct InlineTests<'a> {
     text: &'a str,
-    /// The bytes of each item, and whether it lies inside a module of the file.
+    /// The byte range of each item in `text`, and whether it lies inside a module of the file.
     items: Vec<(Range<usize>, bool)>,
 }
 
 impl<'a> InlineTests<'a> {
-    /// `None` if the syntax is not understood.
+    /// Finds the tests in the text of a file. `None` if the syntax is not understood.
     pub(crate) fn of(text: &'a str) -> Option<InlineTests<'a>> {
         let mut tests = InlineTests { text, items: Vec::new() };
         if text.contains("test") {
@@ -30,8 +33,10 @@ impl<'a> InlineTests<'a> {
             if is_test(item) {
                 let end = last.range_in(self.text).end;
                 let after = &self.text[end..];
-                let semicolon = after.trim_start().strip_prefix(';').map_or(0, |rest| after.len() - rest.len());
-                self.items.push((item[0].range_in(self.text).start..end + semicolon, is_nested));
+                // `statements` leaves out a final `;`, but it belongs to the item.
+                let bytes_to_semicolon =
+                    after.trim_start().strip_prefix(';').map_or(0, |rest| after.len() - rest.len());
+                self.items.push((item[0].range_in(self.text).start..end + bytes_to_semicolon, is_nested));
             } else if item.iter().any(|it| it.text == "mod") {
                 self.collect(&last.inner, true);
             }
@@ -42,7 +47,7 @@ impl<'a> InlineTests<'a> {
         self.items.is_empty()
     }
 
-    /// The tests alone, each on its own lines.
+    /// Returns the file with only its tests. All line breaks before a test stay, so that it keeps its line numbers.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         let mut copied = 0;
@@ -54,7 +59,7 @@ impl<'a> InlineTests<'a> {
         text
     }
 
-    /// The items outside the file's modules. Only these can be restored.
+    /// The text of each outer item. Only outer items can be restored.
     pub(crate) fn outer(&self) -> Vec<&'a str> {
         self.outer_ranges().map(|it| &self.text[it.clone()]).collect()
     }
@@ -63,12 +68,15 @@ impl<'a> InlineTests<'a> {
         self.items.iter().filter(|(_, is_nested)| !is_nested).map(|(range, _)| range)
     }
 
-    /// The file with these tests in place of its own. Its own stay as dead code, because comments may document them.
-    /// An item that both versions have stays in its place, and after its predecessors: the order matters for macros.
+    /// Returns the file with `items` in place of its own outer items.
+    ///
+    /// An item of the file that is not in `items` is disabled, and not deleted, because a doc comment above it would
+    /// otherwise be left without its item. An item that both have stays in its place. The missing items that precede it
+    /// in `items` are inserted before it, because the order matters for macros. The other missing items go to the end.
     pub(crate) fn replaced_by(&self, items: &[&str]) -> String {
-        let own = BTreeSet::from_iter(self.outer());
+        let present = BTreeSet::from_iter(self.outer());
         let positions = BTreeMap::from_iter(items.iter().copied().zip(0..));
-        let mut missing = items.iter().zip(0..).filter(|(it, _)| !own.contains(*it)).peekable();
+        let mut missing = items.iter().zip(0..).filter(|(it, _)| !present.contains(*it)).peekable();
         let mut text = String::new();
         let mut copied = 0;
         for range in self.outer_ranges() {

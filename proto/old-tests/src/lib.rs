@@ -4,8 +4,11 @@
 //!   two listings of git ─▶ TestFiles ─▶ next_blob, supply ─▶ weakenings: sentences for persons
 //! ```
 //!
-//! Runners sign the result, and verifiers compute it again. The crate does no I/O and runs no test. What it does not
-//! understand counts as weakened. docs/guides/tests.md lists the rules, and what they cannot see.
+//! An *old test* is a test of the base, and each such removal, change or skip is a *weakening*. The caller passes git's
+//! file listings of base and candidate, and then supplies the content of each blob that `TestFiles` asks for.
+//!
+//! Runners sign the result, and verifiers compute it again. The crate does no I/O and runs no test. A test that it does
+//! not understand counts as weakened. docs/guides/tests.md lists the rules, and what they cannot see.
 
 #![forbid(unsafe_code)]
 
@@ -38,9 +41,9 @@ use syntax::Language;
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Most bytes of all files that are compared.
 const BYTES_MAX: usize = 16 << 20;
-/// Most files that are read, and most files that are moved.
+/// Most changed files whose content is requested, and most old test files that may change or move.
 const FILES_MAX: usize = 2_000;
-/// With how many added files a removed one is compared.
+/// Most added files with which one removed file is compared, to find out whether it has only moved.
 const MOVES_TRIED_MAX: usize = 4;
 
 /// An entry of `git ls-tree`.
@@ -80,12 +83,13 @@ pub struct TestFiles<'a> {
     is_lenient: bool,
     /// The test paths that differ.
     changed: Vec<String>,
-    /// The other paths that differ and can have tests.
+    /// The Rust source files outside the test paths that differ. They can contain inline tests.
     sources: Vec<String>,
     /// Ids of the blobs that are still to be read.
     unread: Vec<&'a str>,
     /// The blobs that are text, with `\n` as the end of each line.
     texts: BTreeMap<&'a str, String>,
+    /// The total size of the supplied blobs.
     bytes: usize,
 }
 
@@ -110,7 +114,8 @@ impl<'a> TestFiles<'a> {
         Some(files)
     }
 
-    /// Accepts more harmless changes, such as further assertions. Verifiers below feature level 11 would reject these.
+    /// Makes the comparison *lenient*: it accepts more harmless changes, such as further assertions. Verifiers below
+    /// feature level 11 would reject these changes.
     #[must_use]
     pub fn lenient(self) -> TestFiles<'a> {
         TestFiles { is_lenient: true, ..self }
@@ -121,7 +126,8 @@ impl<'a> TestFiles<'a> {
         all.filter(|it| self.old.get(*it) != self.new.get(*it))
     }
 
-    /// Both versions of these files. Links and submodules have no text.
+    /// Returns the blob ids of both versions of these files. Only regular files (mode `100…`) count, because links and
+    /// submodules have no text.
     fn blobs_of<'p>(&self, paths: impl Iterator<Item = &'p String>) -> Vec<&'a str> {
         let files = paths.take(FILES_MAX).flat_map(|it| self.old.get(it).into_iter().chain(self.new.get(it)));
         files.filter(|it| it.mode.starts_with("100")).map(|it| it.id).collect()
@@ -132,7 +138,7 @@ impl<'a> TestFiles<'a> {
         self.old_tests_in("").next().is_some()
     }
 
-    /// Whether the check must also run with the base's tests. Ask after the last blob.
+    /// Whether the check must also run with the base's tests. Call this after the last blob is supplied.
     pub fn needs_second_run(&self) -> bool {
         (self.has_old_tests() && !self.changed.is_empty()) || self.has_changed_inline_tests()
     }
@@ -140,17 +146,19 @@ impl<'a> TestFiles<'a> {
     /// Input for `git update-index -z --index-info` that gives the candidate exactly the base's test files.
     pub fn restoring_input(&self) -> Vec<u8> {
         let line = |mode: &str, it: &File| [format!("{mode} {}\t", it.id).as_bytes(), it.path, b"\0"].concat();
+        // The mode 0 removes a file from the index.
         let removed = self.changed.iter().filter_map(|it| self.new.get(it)).map(|it| line("0", it));
         let restored = self.changed.iter().filter_map(|it| self.old.get(it)).map(|it| line(it.mode, it));
         removed.chain(restored).flatten().collect()
     }
 
-    /// The id of a blob that [`TestFiles::weakenings`] needs. The caller supplies it unless it exceeds [`FILE_BYTES_MAX`].
+    /// Returns the id of the next blob that [`TestFiles::weakenings`] needs. The caller supplies the blob unless it
+    /// exceeds [`FILE_BYTES_MAX`]. `None` if no blob is left, or if the supplied blobs have reached the total limit.
     pub fn next_blob(&mut self) -> Option<&'a str> {
         self.unread.pop().filter(|_| self.bytes < BYTES_MAX)
     }
 
-    /// Takes the content of a blob.
+    /// Stores the content of a blob, unless it is binary.
     pub fn supply(&mut self, id: &'a str, content: &[u8]) {
         self.bytes += content.len();
         if let Some(text) = str::from_utf8(content).ok().filter(|it| !it.contains('\0')) {
@@ -163,8 +171,9 @@ impl<'a> TestFiles<'a> {
         self.weakenings().into_iter().next()
     }
 
-    /// Names each old test that the candidate removes, changes or can skip. Removals come first. Without
-    /// [`TestFiles::lenient`], the list is not complete, and begins with the sentence of feature level 10.
+    /// Returns a sentence for each old test that the candidate removes, changes or can skip. With
+    /// [`TestFiles::lenient`], removals come first. Without it, the list is not complete, and its first sentence is
+    /// exactly the one that feature level 10 reports.
     pub fn weakenings(&self) -> Vec<String> {
         let (old, mut added): (Vec<&String>, Vec<&String>) =
             self.changed.iter().partition(|it| self.old.contains_key(*it));
@@ -196,13 +205,14 @@ impl<'a> TestFiles<'a> {
         from.take_while(move |it| it.starts_with(folder)).filter(|it| (self.is_test)(it))
     }
 
+    /// Returns the supplied text of a file. The error is the end of a sentence about the file.
     fn text(&self, tree: &Tree<'_>, path: &str) -> Result<&str, String> {
         let file = tree.get(path).filter(|it| it.mode.starts_with("100"));
         let text = file.and_then(|it| self.texts.get(it.id)).map(String::as_str);
         text.ok_or_else(|| "is binary or too large to compare".to_owned())
     }
 
-    /// How the candidate's file at `to` is weaker than the base's file at `from`.
+    /// Lists the ways in which the candidate's file at `to` is weaker than the base's file at `from`.
     fn compare(&self, from: &str, to: &str) -> Vec<Finding> {
         let (Some(old), Some(new)) = (self.old.get(from), self.new.get(to)) else {
             return Vec::new();
@@ -218,7 +228,7 @@ impl<'a> TestFiles<'a> {
             (Err(why), _) | (_, Err(why)) => return vec![Finding::change(why)],
         };
         match paths::language(from) {
-            // A class has the name of its file.
+            // A Java class has the name of its file, so a renamed file may rename its class too.
             Some(Language::Java) => {
                 let (old_class, _) = paths::stem(from);
                 let (new_class, _) = paths::stem(to);
@@ -231,7 +241,8 @@ impl<'a> TestFiles<'a> {
         }
     }
 
-    /// Whether test data, or a test in another language, still says the same.
+    /// Whether a file that is not compared by statements (test data, or a test in another language) has kept its
+    /// content. Empty lines, trailing white space and the layout of JSON may change. If lenient, tests may be added.
     fn keeps_lines(&self, path: &str, old: &str, new: &str) -> bool {
         let lines = |text| Vec::from_iter(str::lines(text).map(str::trim_end).filter(|it| !it.is_empty()));
         let is_json = paths::stem(path).1 == "json";
@@ -241,9 +252,13 @@ impl<'a> TestFiles<'a> {
             || self.is_lenient && indented::is_known(path) && indented::only_adds_tests(path, &lines(old), &lines(new))
     }
 
-    /// Takes the added file to which an old one has moved. Returns what speaks against that, or against its removal.
+    /// Handles an old test file `from` that the candidate lacks. If the file has moved to a path in `added` without any
+    /// weakening, takes that path out of `added`, and returns no findings. Otherwise returns what is wrong with the
+    /// most likely move, or reports the file as removed.
     fn take_move(&self, from: &str, added: &mut Vec<&String>) -> Vec<Finding> {
         let id = |tree: &Tree<'a>, path: &str| tree.get(path).map(|it| it.id);
+        // `false` sorts first. So prefer the same content, then the same name, then a path that test tools still
+        // collect.
         let distance = |to: &str| {
             let has_other_content = id(&self.old, from) != id(&self.new, to);
             let has_other_name = paths::split(from).1 != paths::split(to).1;
@@ -271,15 +286,18 @@ impl<'a> TestFiles<'a> {
         found.unwrap_or_else(|| vec![Finding::removal(format!("{from} is removed"))])
     }
 
-    /// Whether the usual tools find a file at its new path too.
+    /// Whether the usual test tools still find (*collect*) a file that has moved. A *root* is the folder in which the
+    /// tests begin, such as `tests/`.
     fn stays_collected(&self, from: &str, to: &str) -> bool {
         let (old_folder, _) = paths::split(from);
         let (folder, name) = paths::split(to);
         let old_root = paths::root(from);
         let root = paths::root(to);
         let language = paths::language(from);
+        // The file has the same place below its root, and no file is left below the old root.
         let is_root_renamed = old_folder.strip_prefix(old_root) == folder.strip_prefix(root)
             && self.new.range(old_root.to_owned()..).next().is_none_or(|(it, _)| !it.starts_with(old_root));
+        // The new folder has an old test with the same kind of name, so the tools already search that folder.
         let has_peer =
             || self.old_tests_in(folder).any(|it| paths::split(it).0 == folder && paths::keeps_marks(from, it));
         let is_package = || {
@@ -307,7 +325,8 @@ impl<'a> TestFiles<'a> {
         old_folder == folder || (is_root_renamed && self.is_root_found(from, to)) || (is_same_root && is_searched())
     }
 
-    /// Whether tools find a folder of tests at its new place. Some look only for a fixed name beside their manifest.
+    /// Whether the test tools find a renamed root at its new place. Some tools look only for a folder with a fixed name
+    /// beside their manifest, such as `tests/` beside `Cargo.toml`.
     fn is_root_found(&self, from: &str, to: &str) -> bool {
         let old_root = paths::root(from);
         let root = paths::root(to);
@@ -326,7 +345,8 @@ impl<'a> TestFiles<'a> {
         }
     }
 
-    /// How an added file changes the way in which the old tests of its folder run.
+    /// Returns a finding if an added file, such as `pytest.ini` or `conftest.py`, can change how the old tests of its
+    /// folder run.
     fn configures(&self, path: &str) -> Option<Finding> {
         let (folder, name) = paths::split(path);
         if paths::is_settings(path) {
@@ -341,7 +361,7 @@ impl<'a> TestFiles<'a> {
                 .then(|| Finding::change("is new, and can switch off old tests"));
         }
         let language = paths::language(path).filter(|_| matches!(name, "conftest.py" | "__init__.py"))?;
-        // Without old tests in its folder, the file affects none.
+        // If its folder has no old tests, the file is harmless.
         self.old_tests_in(folder).next()?;
         match self.text(&self.new, path) {
             Ok(text) => self.comparison(language, false).weakened("", text).into_iter().next(),
@@ -349,7 +369,7 @@ impl<'a> TestFiles<'a> {
         }
     }
 
-    /// How an added file can switch off old tests that run in the same process.
+    /// Says how an added file can switch off old tests that run in the same process. `None` if it cannot.
     fn switches_off(&self, path: &str) -> Option<String> {
         let language = paths::language(path)?;
         let (folder, _) = paths::split(path);

@@ -1,4 +1,5 @@
-//! Finds what a changed lock file brings besides other versions: a new package, another source, or another test tool.
+//! Compares two versions of a package manager's lock file. Another version of a known package is harmless. But persons
+//! must see a new package, a package from another source, and a changed test tool.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +12,12 @@ use crate::syntax::is_among;
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Package {
     name: String,
-    /// Where it comes from, without its version.
+    /// Where the package comes from, without its version. The text is only compared, and has no fixed format.
     source: String,
     version: String,
 }
 
-/// The manifest beside a lock file of this name. `None` for other files.
+/// Returns the name of the manifest that belongs to a lock file of this name. `None` if it is no known lock file.
 pub(crate) fn manifest_of(name: &str) -> Option<&'static str> {
     match name {
         "Cargo.lock" => Some("Cargo.toml"),
@@ -29,7 +30,7 @@ pub(crate) fn manifest_of(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Why persons must see the change, each as the end of a sentence about the file.
+/// Lists the reasons why persons must see the change. Each reason is the end of a sentence that begins with the path.
 pub(crate) fn objections(name: &str, old: &str, new: &str) -> Vec<String> {
     let (Some(old), Some(new)) = (packages(name, old), packages(name, new)) else {
         return vec!["has changed, and its format is not understood".to_owned()];
@@ -48,6 +49,7 @@ pub(crate) fn objections(name: &str, old: &str, new: &str) -> Vec<String> {
     Vec::from_iter(BTreeSet::from_iter(found))
 }
 
+/// Reads the packages of the lock file with this name. `None` if its format is not understood.
 fn packages(name: &str, text: &str) -> Option<BTreeSet<Package>> {
     match name {
         "go.sum" => Some(text.lines().filter_map(of_go).collect()),
@@ -70,7 +72,7 @@ fn of_toml(entry: &Value) -> Package {
     let files =
         ["wheels", "files"].into_iter().filter_map(|it| entry[it].as_array()).flatten().chain([&entry["sdist"]]);
     let hosts = BTreeSet::from_iter(files.filter_map(|it| it["url"].as_str()?.split('/').nth(2)));
-    // PDM has no table `source`.
+    // PDM has no table `source`, and uses the other four keys instead.
     let origin = ["source", "git", "revision", "url", "path"].map(|it| entry[it].to_string());
     Package { name: text(&entry["name"]), source: format!("{origin:?} {hosts:?}"), version: text(&entry["version"]) }
 }
@@ -79,13 +81,14 @@ fn of_npm((folder, entry): (&String, &Value)) -> Package {
     let address = without_file(entry["resolved"].as_str().unwrap_or_default());
     Package {
         name: folder.rsplit("node_modules/").next().unwrap_or(folder).to_owned(),
-        // An alias has a name of its own.
+        // For an alias, `name` is the real package, which differs from the name of the folder.
         source: format!("{address} {} {}", entry["name"], entry["hasInstallScript"]),
         version: text(&entry["version"]),
     }
 }
 
-/// An entry begins with its ranges, such as `"a@^1", "a@^1.2":`. Its other lines are indented.
+/// Reads a `yarn.lock`. An entry begins with a line of version ranges, such as `"a@^1", "a@^1.2":`. Its other lines are
+/// indented.
 fn of_yarn(text: &str) -> BTreeSet<Package> {
     let mut all: Vec<Package> = Vec::new();
     for line in text.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
@@ -107,7 +110,8 @@ fn of_yarn(text: &str) -> BTreeSet<Package> {
     BTreeSet::from_iter(all)
 }
 
-/// Below `packages:`, an entry begins with its name and version. Only one from outside the registry has an address.
+/// Reads the section `packages:` of a `pnpm-lock.yaml`. An entry begins with the package's name and version. Only a
+/// package from outside the registry has an address.
 fn of_pnpm(text: &str) -> BTreeSet<Package> {
     let section = text.lines().skip_while(|it| *it != "packages:").skip(1);
     let mut all: Vec<Package> = Vec::new();
@@ -115,7 +119,8 @@ fn of_pnpm(text: &str) -> BTreeSet<Package> {
         if !line.starts_with("   ") {
             let (name, version) = split_name(line.trim().trim_start_matches(['\'', '/']).trim_end_matches([':', '\'']));
             let source = if version.starts_with(|it: char| it.is_ascii_digit()) { "" } else { version };
-            // Before pnpm 9, the versions of a package's peers follow in brackets.
+            // Before pnpm 9, the versions of a package's peers follow in brackets. Ignore the brackets, unless they
+            // name a patch.
             let without_peers = version.split('(').next().filter(|_| !version.contains("patch_hash"));
             let version = without_peers.unwrap_or(version);
             all.push(Package { name: name.to_owned(), source: source.to_owned(), version: version.to_owned() });
@@ -126,7 +131,7 @@ fn of_pnpm(text: &str) -> BTreeSet<Package> {
     BTreeSet::from_iter(all)
 }
 
-/// The dependencies on local files, such as `a: link:../a`. They can be in any section.
+/// Reads the dependencies on local files in a `pnpm-lock.yaml`, such as `a: link:../a`. They can be in any section.
 fn local_of_pnpm(text: &str) -> Vec<Package> {
     let is_local = |word: &str| word.starts_with("link:") || word.starts_with("file:");
     let mut all = Vec::new();
@@ -144,13 +149,14 @@ fn local_of_pnpm(text: &str) -> Vec<Package> {
     all
 }
 
-/// Splits `name@rest`. A scoped name begins with `@` too.
+/// Splits `name@rest`. A leading `@` is not the separator, because it begins a scoped name such as `@types/node`.
 fn split_name(text: &str) -> (&str, &str) {
     let at = text.match_indices('@').map(|(at, _)| at).find(|it| *it > 0);
     at.map_or((text, ""), |it| (&text[..it], &text[it + 1..]))
 }
 
-/// The address of a package in a registry of npm, without the file of one version. Any other address stays whole.
+/// Cuts the file name, which contains the version, off an npm registry's address `…/name/-/name-1.0.0.tgz`. Any other
+/// address stays whole. So does an address whose file name has `..` or `%`, because it could lead to another package.
 fn without_file(address: &str) -> &str {
     address
         .split_once("/-/")

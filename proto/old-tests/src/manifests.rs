@@ -1,4 +1,7 @@
-//! Decides whether a changed manifest has only got other descriptions, and higher plain versions of its dependencies.
+//! Decides whether a change of a package's manifest, such as `Cargo.toml`, is a harmless *update*.
+//!
+//! An update changes only descriptions, the list of published files, and version numbers, which may only rise. It does
+//! not change the version of a test tool. An update does not count as a new definition of a check.
 
 use serde_json::Value;
 
@@ -24,7 +27,7 @@ const OWN_TABLES: [&[&str]; 5] = [&[], &["package"], &["project"], &["workspace"
 
 pub(crate) fn is_test_tool(package: &str) -> bool {
     let mut words = package.split(|it: char| !it.is_ascii_alphanumeric());
-    // webpack uses `jest-worker` for its threads.
+    // Type definitions run no code, and `jest-worker` is only a library that webpack uses for its threads.
     let is_exempt = package.starts_with("@types/") || package == "jest-worker";
     package == "@playwright/test" || !is_exempt && words.any(|it| is_among(&it.to_lowercase(), TEST_TOOLS))
 }
@@ -35,7 +38,7 @@ pub(crate) fn document(name: &str, text: &str) -> Option<Value> {
     if name.ends_with(".json") { serde_json::from_str(text).ok() } else { toml::from_str(text).ok() }
 }
 
-/// Whether the manifest with this name has only got higher versions, and other descriptions.
+/// Whether the change of the manifest with this name is only an update. `false` if a version cannot be parsed.
 pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
     if name == "go.mod" {
         return is_update_of_modules(old, new);
@@ -46,12 +49,13 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
 
 /// Whether the value under these keys is unchanged, except for descriptions, archive lists and higher versions.
 fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
+    // The last key, if it is in a table that describes the package itself.
     let own_key = keys.split_last().filter(|(_, table)| OWN_TABLES.contains(table)).map(|(key, _)| *key);
     match (old, new) {
         _ if old == new || ARCHIVE_KEYS.contains(&keys) || own_key.is_some_and(|it| is_among(it, DESCRIPTIVE)) => true,
         (Some(Value::Object(old)), Some(Value::Object(new))) => {
-            let mut all = old.keys().chain(new.keys().filter(|it| !old.contains_key(*it)));
-            all.all(|key| is_kept(&[keys, &[key]].concat(), old.get(key), new.get(key)))
+            let mut all_keys = old.keys().chain(new.keys().filter(|it| !old.contains_key(*it)));
+            all_keys.all(|key| is_kept(&[keys, &[key]].concat(), old.get(key), new.get(key)))
         }
         (Some(Value::Array(old)), Some(Value::Array(new))) => {
             old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_kept(keys, Some(old), Some(new)))
@@ -77,10 +81,12 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
         ["packageManager"] => {
             let Some((old_major, old_rest)) = old.split_once('.') else { return false };
             let Some((new_major, new_rest)) = new.split_once('.') else { return false };
-            // Another major version can leave out scripts such as `posttest`. Bun also runs the tests.
+            // The value is like `pnpm@9.1.0`. The major version must stay, because another one can skip scripts such as
+            // `posttest`. Bun may not change at all, because it is also a test tool.
             old_major == new_major && !old_major.starts_with("bun") && is_higher(old_rest, new_rest)
         }
-        // No lock file shows what a newer build tool brings. A lower bound alone does not choose another version.
+        // No lock file shows which packages a newer build tool pulls in. So only a lone lower bound (`>=`) may rise,
+        // because that does not select another version.
         ["build-system", "requires"] if !new.contains(">=") || new.contains(',') => false,
         ["project", "dependencies"]
         | ["build-system", "requires"]
@@ -98,14 +104,16 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
     }
 }
 
-/// The name with its extras, the versions, and the marker of a requirement of Python.
+/// Splits a Python requirement such as `a[b]>=1.2; python_version<"3.9"` into the name with its extras, the version
+/// bounds, and the environment marker after the `;`.
 fn requirement(text: &str) -> (&str, &str, &str) {
     let (text, marker) = text.split_once(';').unwrap_or((text, ""));
     let (name, versions) = text.split_at(text.find(['<', '>', '=', '~', '!', '@']).unwrap_or(text.len()));
     (name.trim(), versions, marker)
 }
 
-/// Whether both have the same operators and only plain numbers, and no number of `new` is lower.
+/// Whether no version in the requirement `new` is lower than its counterpart in `old`. Both requirements must have the
+/// same operators, and only numeric versions such as `1.2.3`.
 fn is_higher(old: &str, new: &str) -> bool {
     let is_operator = |it: char| "^~=<>, v".contains(it);
     let operators = |text: &str| String::from_iter(text.matches(is_operator));
@@ -121,6 +129,7 @@ fn is_higher(old: &str, new: &str) -> bool {
         && lower.iter().zip(&higher).all(|(old, new)| old <= new)
 }
 
+/// Whether two versions of a `go.mod` differ only in comments, layout, and higher versions of required modules.
 fn is_update_of_modules(old: &str, new: &str) -> bool {
     fn lines(text: &str) -> Vec<Vec<&str>> {
         let lines = text.lines().map(|it| it.split("//").next().unwrap_or(it));

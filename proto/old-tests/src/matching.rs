@@ -1,18 +1,21 @@
-//! Finds each old statement of a block among the new ones, without a search of the whole block for each.
+//! Pairs each statement of an old block with a statement of the new block, for the comparison in `source.rs`.
+//!
+//! The new statements are indexed by tokens and by name, so that no lookup scans the whole block. An old
+//! statement *takes* its match out of the index, so each new statement is matched at most once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::growth::Growth;
 use crate::syntax::Node;
 
-/// With how many new statements of its name a changed statement is compared.
+/// Most new statements of the same name with which a changed statement is compared, to see whether it has only grown.
 const GROWTHS_TRIED_MAX: usize = 8;
 
 /// A statement that is no import.
 pub(crate) struct Item<'n, 'a> {
     pub(crate) nodes: &'n [Node<'a>],
     pub(crate) name: Option<&'a str>,
-    /// The block of a class, a module or a suite. It may get more items.
+    /// The block of a class, a module or a suite. It is compared separately, because it may get more items.
     pub(crate) body: Option<&'n Node<'a>>,
     /// The tokens outside `body`.
     pub(crate) tokens: Vec<&'a str>,
@@ -41,13 +44,14 @@ impl<'n> Unmatched<'n> {
         all
     }
 
-    /// Takes an item with the same tokens. The search begins at `next`.
+    /// Takes an item with the same tokens, and returns its position. The search begins at the position `next`, and
+    /// wraps around.
     pub(crate) fn take_equal(&mut self, old: &Item<'n, 'n>, next: usize) -> Option<usize> {
         let at = starting_at(self.by_tokens.get(&old.tokens[..])?, next).next()?;
         self.take(at)
     }
 
-    /// Takes an item that has only got more rows or assertions. The search begins at `next`.
+    /// Like `take_equal`, for an item that differs from `old` only by more rows in tables, or by more assertions.
     pub(crate) fn take_grown(&mut self, old: &Item<'n, 'n>, next: usize, growth: &Growth<'_>) -> Option<usize> {
         let has_grown = |it: &Item| it.body.is_none() && growth.allows(old.nodes, it.nodes);
         let nearest = starting_at(self.by_name.get(&old.name)?, next);

@@ -1,9 +1,10 @@
-//! Gives the strings of Python and JavaScript one kind of quotes, so that a formatter's choice is no change.
+//! Rewrites the strings of Python and JavaScript with double quotes, before a lenient comparison. So a test does not
+//! count as changed if a formatter has only switched its quotes.
 
 use crate::syntax::Language::{self, JavaScript, Python};
 use crate::syntax::tokens;
 
-/// Uses double quotes wherever they do not change the string's value. Lines stay where they are.
+/// Returns the text with double quotes wherever they do not change a string's value. Line numbers stay the same.
 pub(crate) fn unified(text: &str, language: Language) -> String {
     let nodes = tokens(text, language).filter(|_| matches!(language, Python | JavaScript)).unwrap_or_default();
     let mut written = String::new();
@@ -20,12 +21,13 @@ pub(crate) fn unified(text: &str, language: Language) -> String {
     written + &text[copied_up_to..]
 }
 
-/// `None` if other quotes would need escapes that the string cannot have.
+/// Rewrites one string literal with double quotes. `None` for a raw or triple-quoted string that contains a quote,
+/// because this function does not escape quotes in such strings.
 fn double_quoted(string: &str, is_raw: bool) -> Option<String> {
-    let width = if string.starts_with("'''") || string.starts_with("\"\"\"") { 3 } else { 1 };
-    let content = string.get(width..string.len().checked_sub(width)?)?;
-    if width == 3 || is_raw {
-        let quote = "\"".repeat(width);
+    let quote_length = if string.starts_with("'''") || string.starts_with("\"\"\"") { 3 } else { 1 };
+    let content = string.get(quote_length..string.len().checked_sub(quote_length)?)?;
+    if quote_length == 3 || is_raw {
+        let quote = "\"".repeat(quote_length);
         return (!content.contains(['\'', '"'])).then(|| format!("{quote}{content}{quote}"));
     }
     let mut written = String::from('"');

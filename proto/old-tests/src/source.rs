@@ -1,4 +1,8 @@
 //! Compares two versions of a source file. Each old statement must remain, and each added one must be of a harmless kind.
+//!
+//! An added statement is *harmless* if it cannot affect an old test. So it must not redefine a name that old code uses,
+//! switch off tests, or define a *hook*: a name that the test framework itself calls or reads, such as `setUp`.
+//! The text of a finding is the end of a sentence, and the caller puts the file's path before it.
 
 use std::collections::BTreeSet;
 
@@ -14,17 +18,17 @@ const PYTHON_HOOKS: &str = "pytestmark load_tests run fail failureException setU
     asyncSetUp setup setup_method setup_function setup_class setup_module";
 /// Functions of JavaScript that group tests.
 const SUITES: &str = "describe suite context";
-/// After this many lost statements in one block, the comparison only counts the remaining ones.
+/// Once this many old statements of one block have found no match, the comparison only counts the remaining statements.
 const LOST_MAX: usize = 500;
-/// The tokens of `#[cfg(test)]`.
+/// The tokens of `#[cfg(test)]`. An empty token closes a bracket.
 const CFG_TEST: [&str; 7] = ["#", "[", "cfg", "(", "test", "", ""];
 
 /// One name that an import brings into scope.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Import<'a> {
-    /// The module, where the language puts it after the names.
+    /// The tokens of the module in JavaScript, which writes it after the names. Empty in other languages.
     source: Vec<&'a str>,
-    /// Ends with the name.
+    /// The tokens of the import up to the imported name, which is the last token.
     path: Vec<&'a str>,
 }
 
@@ -43,7 +47,7 @@ impl Finding {
         Finding { is_removal: true, text }
     }
 
-    /// Completes the end of a sentence about a file.
+    /// Puts the name of the file before the text, which makes it a whole sentence.
     pub(crate) fn of(self, file: &str) -> Finding {
         Finding { text: format!("{file} {}", self.text), ..self }
     }
@@ -53,14 +57,14 @@ impl Finding {
 #[derive(Clone, Copy)]
 pub(crate) struct Comparison {
     pub(crate) language: Language,
-    /// A moved file may import its neighbours by other relative paths.
+    /// Whether the file has moved. It may then import its neighbours by other relative paths.
     pub(crate) is_moved: bool,
     /// Whether other quotes, another order of tests, more rows and more assertions are harmless.
     pub(crate) is_lenient: bool,
 }
 
 impl Comparison {
-    /// How `new` weakens the tests in `old`, each as the end of a sentence about the file.
+    /// Lists the ways in which `new` weakens the tests in `old`.
     pub(crate) fn weakened(self, old: &str, new: &str) -> Vec<Finding> {
         let unified = |text: &str| if self.is_lenient { quotes::unified(text, self.language) } else { text.to_owned() };
         let old = unified(old);
@@ -72,7 +76,7 @@ impl Comparison {
         }
     }
 
-    /// How a new file can switch off the tests of other files.
+    /// Says how a new file can switch off the tests of other files. `None` if it cannot.
     pub(crate) fn switches_off(self, new: &str) -> Option<String> {
         let Some(nodes) = tokens(new, self.language) else {
             return Some("is new, and its syntax is not understood".to_owned());
@@ -94,12 +98,15 @@ impl Comparison {
         let mut unmatched = Unmatched::of(&new);
         let mut found = Vec::new();
         let mut kept = Vec::new();
+        // The old statements for which there is no equal or grown new statement.
         let mut lost = Vec::new();
+        // The position in `new` after the last match whose order matters. A match before it has moved.
         let mut next = 0;
         let mut remaining = old.iter();
         while lost.len() < LOST_MAX {
             let Some(item) = remaining.next() else { break };
             let equal = unmatched.take_equal(item, next);
+            // A strict comparison ends at the first statement that is missing or has moved.
             if !self.is_lenient && equal.is_none_or(|at| at < next) {
                 found.push(first_loss(item, &new[next..]));
                 return found;
@@ -134,6 +141,7 @@ impl Comparison {
             found.push(Finding::change(format!("has many changes, and {count} more statements were not compared")));
             return found;
         }
+        // The unmatched statements are the added ones. Neither they nor new imports may redefine what old code uses.
         let mut used = BTreeSet::from_iter(kept.iter().flat_map(|it| used_names(it.nodes)));
         used.extend(old_imports.iter().filter_map(|it| it.path.last()).chain(inherited));
         used.remove("_");
@@ -142,7 +150,8 @@ impl Comparison {
         found
     }
 
-    /// Compares the bodies of two versions of a class, a module or a suite. Its base classes are among `siblings`.
+    /// Compares the bodies of two versions of a class, a module or a suite. `siblings` are the old statements around
+    /// it. If a base class is among them, the new body must not redefine the names that the base class uses either.
     fn bodies(self, old: &Item, new: &Item, siblings: &[Item], growth: &Growth<'_>) -> Vec<Finding> {
         let (Some(before), Some(after)) = (old.body, new.body) else { return Vec::new() };
         let is_base = |it: &&Item| it.name.is_some_and(|name| old.tokens.contains(&name));
@@ -151,10 +160,10 @@ impl Comparison {
         self.scope(&before.inner, &after.inner, &names, growth)
     }
 
-    /// How an added statement can affect old tests that use these names.
+    /// Says how an added statement can affect the old tests, which use the names in `used`. `None` if it is harmless.
     fn harm_of(self, item: &Item<'_, '_>, used: &BTreeSet<&str>) -> Option<String> {
         let line = item.nodes[0].line;
-        let Some(defined) = self.harmless(item.nodes) else {
+        let Some(defined) = self.names_if_harmless(item.nodes) else {
             return Some(format!(
                 "adds {} in line {line}, which can switch off old tests",
                 item.name.unwrap_or("code")
@@ -164,6 +173,8 @@ impl Comparison {
         Some(format!("defines {name} again in line {line}, which old tests use"))
     }
 
+    /// Describes the first import that is lost, or else the first new import that can replace a name in `used` or a
+    /// hook.
     fn changed_import(self, old: &BTreeSet<Import>, new: &BTreeSet<Import>, used: &BTreeSet<&str>) -> Option<String> {
         // In Java, `import a.*` can replace `import a.B`.
         let is_widened = |it: &Import| {
@@ -202,9 +213,11 @@ impl Comparison {
 
     /// The names that a statement imports. `None` for other statements.
     fn imports<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<Import<'a>>> {
+        // A lenient comparison ignores a `#[cfg(test)]` before an import.
         let is_for_tests = self.is_lenient && nodes.len() > 2 && flat(&nodes[..2], None) == CFG_TEST;
         let nodes = if is_for_tests { &nodes[2..] } else { nodes };
         let find = |word: &str| nodes.iter().position(|it| it.text == word);
+        // The imported names are in `names_start..names_end`, and the module follows from `source_start` on.
         let (names_start, names_end, source_start) = match (self.language, nodes[0].text) {
             (Python, "from" | "import") if find(";").is_none() => (find("import")? + 1, nodes.len(), nodes.len()),
             (Rust, "use") | (Go | Java, "import") => (1, nodes.len(), nodes.len()),
@@ -221,7 +234,7 @@ impl Comparison {
         Some(paths.into_iter().map(|path| Import { source: source.clone(), path }).collect())
     }
 
-    /// Writes out a list such as `a::{b, c}`.
+    /// Expands a list of imports into one path for each name, such as `a::{b, c}` into `a::b` and `a::c`.
     fn expand<'a>(self, prefix: &[&'a str], list: &[Node<'a>]) -> Vec<Vec<&'a str>> {
         let parts = list.split_inclusive(|it| it.text == "," || self.language == Go && it.is_string());
         let paths = parts.flat_map(|part| {
@@ -251,7 +264,7 @@ impl Comparison {
         block.filter(|it| matches!(it.text, "{" | BLOCK))
     }
 
-    /// What a statement defines, or the title of its test.
+    /// The name that a statement defines, or the title of a JavaScript test.
     fn name<'a>(self, nodes: &[Node<'a>]) -> Option<&'a str> {
         let first_word = || nodes.first().filter(|it| it.is_word()).map(|it| it.text);
         let title = || nodes.iter().rev().filter_map(|it| it.inner.first()).find(|it| it.is_string()).map(|it| it.text);
@@ -262,7 +275,7 @@ impl Comparison {
             Rust => after(nodes, "fn").or(after(nodes, "struct enum const static type mod trait macro_rules")),
             Go => after(nodes, "func type var const"),
             Java => after(nodes, "class interface enum record").or_else(|| {
-                // The name precedes the parameters or the value. Annotations have parameters too.
+                // The name precedes the parameters or the value. Skip annotations, which have parameters too.
                 let is_end = |at: &usize| nodes.get(at + 1).is_none_or(|it| is_among(it.text, "( ="));
                 let mut ends = (1..nodes.len()).filter(is_end);
                 let at = ends.find(|at| nodes[*at].is_word() && !is_among(nodes[at - 1].text, "@ ."))?;
@@ -271,8 +284,9 @@ impl Comparison {
         }
     }
 
-    /// The names that an added statement defines. `None` if it can affect old tests in another way.
-    fn harmless<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<&'a str>> {
+    /// Returns the names that an added statement defines, so that the caller can check them against the old code.
+    /// `None` if the statement can affect old tests in some other way than by those names.
+    fn names_if_harmless<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<&'a str>> {
         let all = flat(nodes, None);
         let name = self.name(nodes);
         let first = nodes[0].text;
@@ -282,6 +296,7 @@ impl Comparison {
         let further = nodes.windows(4).filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
         names.extend(further.filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >")).map(|it| it[1].text));
         let is_harmless = match self.language {
+            // A lone string, such as a docstring.
             _ if nodes.len() == 1 && nodes[0].is_string() => true,
             Python => name.is_some_and(str::is_ascii) && !has_word(";") && !acts_on_import(nodes),
             JavaScript if is_call(nodes) => {
@@ -291,13 +306,16 @@ impl Comparison {
             // An entry of a snapshot file.
             JavaScript if first == "exports" => nodes.len() == 4 && name.is_some() && nodes[3].is_string(),
             JavaScript => {
+                // Add the names of a pattern such as `const { a, b } = c`.
                 names.extend(nodes.get(1).filter(|it| it.is_group()).iter().flat_map(|it| used_names(&it.inner)));
                 is_among(first, "function async class const let var type interface enum export")
                     && !has_word("return throw if")
             }
+            // An inner attribute `#![…]` may only set lints.
             Rust if all.starts_with(&["#", "!"]) => all.get(3).is_some_and(|it| is_among(it, "allow warn deny")),
             Rust => (name.is_some() || has_word("impl !")) && !all.contains(&"macro_use"),
             Go => {
+                // Add the names in a group such as `var ( … )`.
                 let listed = nodes.get(1).filter(|_| first != "func").into_iter();
                 names.extend(listed.flat_map(|it| statements(&it.inner, Go)).map(|it| it[0].text));
                 is_among(first, "func type var const") || first.starts_with("//go:embed")
@@ -306,7 +324,7 @@ impl Comparison {
         };
         let is_harmless =
             is_harmless && !names.iter().any(|it| self.is_hook(it)) && switch_in(&all, self.language).is_none();
-        // A method of Go hides no other name.
+        // A Go method belongs to its type, so its name cannot hide a name that old code uses.
         if self.language == Go && all.starts_with(&["func", "("]) {
             names.clear();
         }
@@ -327,7 +345,8 @@ impl Comparison {
     }
 }
 
-/// The sentence of feature level 10. There, an approval lasts only while each runner signs the same words.
+/// Reports the first lost statement of a strict comparison. `rest` is the new statements after the last match. The
+/// wording must stay that of feature level 10, where an approval lasts only while each runner signs the same words.
 fn first_loss(item: &Item, rest: &[Item]) -> Finding {
     let is_kept = item.name.is_some() && rest.iter().any(|it| it.name == item.name);
     let how = if is_kept { "changes" } else { "removes or changes" };
@@ -344,7 +363,8 @@ fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
     name.is_word().then_some(name.text)
 }
 
-/// The tokens, without the members of other objects and modules.
+/// Returns all tokens that could be a use of a name. Leaves out members of other objects and modules, such as the `b`
+/// of `a.b` or `a::b`. Members of `self`, `this` and `cls` stay.
 fn used_names<'a>(nodes: &[Node<'a>]) -> Vec<&'a str> {
     // The padding gives each token two predecessors.
     let all = [vec!["", ""], flat(nodes, None)].concat();
@@ -358,7 +378,8 @@ fn is_call(nodes: &[Node<'_>]) -> bool {
     nodes.len() > 1 && nodes[0].is_word() && !is_among(nodes[0].text, "if while for") && nodes.windows(2).all(is_link)
 }
 
-/// Whether a call defines a test or asserts something. `test.skip()` without a title skips its neighbours.
+/// Whether a call defines a test or asserts something. `test.skip()` without a title does not count, because it skips
+/// the tests around it.
 fn is_test_call(nodes: &[Node<'_>]) -> bool {
     let known = "it test specify xit xtest xdescribe t tap Deno QUnit each for skip skipIf runIf todo concurrent serial failing";
     let mut words = nodes.iter().filter(|it| it.is_word());
@@ -384,7 +405,8 @@ fn acts_on_import(nodes: &[Node<'_>]) -> bool {
         || class.is_some_and(|it| statements(&it.inner, Python).into_iter().any(acts_in_class))
 }
 
-/// An automatic fixture of a new class serves only that class.
+/// Like `acts_on_import`, for a statement in the body of a class. Methods are harmless, because even an automatic
+/// fixture (`autouse`) of a new class affects only that class.
 fn acts_in_class(nodes: &[Node<'_>]) -> bool {
     after(nodes, "def").is_none() && acts_on_import(nodes)
 }

@@ -1,4 +1,8 @@
 //! Compares and restores the tests inside Rust's source files, which lie outside the test paths.
+//!
+//! To *restore* is to put the base's tests into the candidate's file, so that the check can also run with the old
+//! tests.
+//! Only *outer* tests can be restored: the test items at the top level of a file, such as its `mod tests`.
 
 use crate::inline::InlineTests;
 use crate::source::Finding;
@@ -16,7 +20,8 @@ pub struct RestoredSource<'a> {
 }
 
 impl<'a> TestFiles<'a> {
-    /// Also reads the tests inside Rust's source files, and what [`TestFiles::redefinition`] needs.
+    /// Also asks for the blobs of changed Rust source files, to compare their tests. Asks for changed manifests and
+    /// lock files too, which [`TestFiles::redefinition`] needs.
     #[must_use]
     pub fn with_sources(mut self) -> TestFiles<'a> {
         let is_source = |it: &&String| it.ends_with(".rs") && !(self.is_test)(it);
@@ -27,7 +32,7 @@ impl<'a> TestFiles<'a> {
         self
     }
 
-    /// `None` if the file cannot be read. A missing file has no tests.
+    /// Returns the tests inside a file. `None` if the file cannot be read or parsed. A missing file has no tests.
     fn inline_tests(&self, tree: &Tree<'_>, path: &str) -> Option<InlineTests<'_>> {
         InlineTests::of(if tree.contains_key(path) { self.text(tree, path).ok()? } else { "" })
     }
@@ -39,7 +44,8 @@ impl<'a> TestFiles<'a> {
         }
     }
 
-    /// Each changed source file of the base that has tests, with the file that has them in the candidate.
+    /// For each changed source file that has tests in the base, returns its path in the base, those tests, and its path
+    /// in the candidate. The two paths differ only if the file has moved.
     fn sources_with_tests(&self) -> Vec<(&str, InlineTests<'_>, &str)> {
         let tests_in = |tree, path| self.inline_tests(tree, path).filter(|it| !it.is_empty());
         let added = self.sources.iter().filter(|it| !self.old.contains_key(*it));
@@ -53,7 +59,9 @@ impl<'a> TestFiles<'a> {
         found
     }
 
-    /// Takes the file to which the tests of a removed file have moved. `added` has each path with its outer tests.
+    /// Finds the added file to which the tests of the removed file `from` have moved, and takes it out of `added`.
+    /// `added` has the path and the outer tests of each added file. `None` if no file keeps the tests or has the same
+    /// name.
     fn take_moved_source<'p>(
         &self,
         old: &InlineTests<'_>,
@@ -72,9 +80,10 @@ impl<'a> TestFiles<'a> {
     }
 
     pub(crate) fn weakened_sources(&self) -> Vec<Finding> {
-        let unread = self.sources.iter().filter(|it| self.inline_tests(&self.old, it).is_none());
-        let mut found =
-            Vec::from_iter(unread.map(|it| Finding::change("has changed, and its tests cannot be compared").of(it)));
+        let unreadable = self.sources.iter().filter(|it| self.inline_tests(&self.old, it).is_none());
+        let mut found = Vec::from_iter(
+            unreadable.map(|it| Finding::change("has changed, and its tests cannot be compared").of(it)),
+        );
         for (from, old, to) in self.sources_with_tests() {
             found.extend(self.compare_inline(&old, from, to).into_iter().map(|it| it.of(from)));
         }

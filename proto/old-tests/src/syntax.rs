@@ -1,4 +1,7 @@
 //! Reads source text into tokens, brackets and statements. White space remains only where it has a meaning.
+//!
+//! One rough parser serves all languages, so that a test can be compared regardless of its layout and comments. It
+//! makes a tree of *nodes*. A *group* is a node with content: a pair of brackets, or an indented block of Python.
 
 use std::ops::Range;
 
@@ -41,7 +44,7 @@ impl<'a> Node<'a> {
         self.indent.is_some()
     }
 
-    /// The bytes of the node in the text from which it was read.
+    /// The byte range of the node in `file`, which must be the very text from which the node was read.
     pub(crate) fn range_in(&self, file: &str) -> Range<usize> {
         let offset = |part: &str| part.as_ptr().addr() - file.as_ptr().addr();
         let last = self.close.unwrap_or(self.text);
@@ -70,7 +73,8 @@ pub(crate) fn is_among(text: &str, list: &str) -> bool {
     list.split(' ').any(|it| it == text)
 }
 
-/// The tokens, without the comments that no tool reads. `None` if a string or a comment does not end.
+/// Splits a text into tokens. Drops white space, and all comments except those that a tool reads. `None` if a string or
+/// a comment does not end, or if the text has an unusual line break.
 pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
     // Some compilers end a comment or an indentation at these characters.
     if text.contains(['\r', '\x0c', '\u{2028}', '\u{2029}']) {
@@ -78,13 +82,14 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
     }
     let mut rest = text.trim_start_matches('\u{feff}');
     let mut line = 1;
+    // The indentation of the current line so far. `None` once the line has a token.
     let mut indent = Some(0);
     let mut nodes = Vec::<Node>::new();
     let mut in_example = false;
     while !rest.is_empty() {
         let last = nodes.last().map_or("", |it| it.text);
         let (text, after) = rest.split_at_checked(length(rest, last, language, 0)?)?;
-        // Go compares the output of an example with the comments in it.
+        // Go compares the output of an `Example` function with the comments in its body, so those comments must stay.
         let is_expectation = in_example && indent != Some(0);
         match text {
             "\n" => indent = Some(0),
@@ -130,10 +135,11 @@ fn is_directive(comment: &str, line: usize, language: Language) -> bool {
     }
 }
 
-/// Bytes of the token with which `rest` begins. `last` is the previous token.
+/// Returns the length in bytes of the token with which `rest` begins. `None` if that token does not end. `last` is the
+/// previous token, and `depth` is the number of JavaScript template strings around this place.
 fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<usize> {
     let first = rest.chars().next()?;
-    // A raw string of Rust, after its `r`.
+    // If a raw string of Rust begins here, `raw` is the text after its `r`.
     let raw = rest.trim_start_matches(['b', 'c']).strip_prefix('r').filter(|_| language == Rust);
     let raw = raw.filter(|it| it.trim_start_matches('#').starts_with('"'));
     let until = |from: usize, end: &str| Some(from + rest.get(from..)?.find(end)? + end.len());
@@ -145,11 +151,13 @@ fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<us
         '"' | '\'' if matches!(language, Python | Java) && (rest.starts_with("\"\"\"") || rest.starts_with("'''")) => {
             quoted(rest, &rest[..3], true, None)
         }
+        // A lifetime or a label.
         '\'' if language == Rust && !is_character() => Some(1),
-        // The text between tags of JSX can have a single quotation mark.
+        // In JavaScript, a quote without an end is a token of its own, because the text between JSX tags can have one.
         '"' | '\'' => quoted(rest, &rest[..1], language == Rust, None).or((language == JavaScript).then_some(1)),
         '`' if language == Go => until(1, "`"),
         '`' if language == JavaScript => quoted(rest, "`", true, Some(depth)),
+        // After these tokens, a slash begins a regular expression, and is not a division.
         '/' if language == JavaScript && is_among(last, "( [ { , ; : = > ! & | ? + return") => {
             Some(regular_expression(rest).unwrap_or(1))
         }
@@ -162,6 +170,7 @@ fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<us
     }
 }
 
+/// Returns the length in bytes of a comment `/* … */`. Only Rust nests such comments.
 fn block_comment(rest: &str, language: Language) -> Option<usize> {
     let mut at = 2;
     let mut open = 1;
@@ -175,14 +184,15 @@ fn block_comment(rest: &str, language: Language) -> Option<usize> {
     Some(at)
 }
 
-/// Bytes of a string, which may span lines if `has_lines`. For a template, `template` is its depth in other templates.
-fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> Option<usize> {
+/// Returns the length in bytes of the string with which `rest` begins. `None` if the string does not end.
+/// `template_depth` is set only for a template string of JavaScript, and counts the template strings around it.
+fn quoted(rest: &str, quote: &str, may_span_lines: bool, template_depth: Option<usize>) -> Option<usize> {
     let mut at = quote.len();
     loop {
-        match (rest.as_bytes().get(at..)?, template) {
+        match (rest.as_bytes().get(at..)?, template_depth) {
             (it, _) if it.starts_with(quote.as_bytes()) => return Some(at + quote.len()),
             ([b'\\', ..], _) => at += 2,
-            ([b'\n', ..], _) if !has_lines => return None,
+            ([b'\n', ..], _) if !may_span_lines => return None,
             ([b'$', b'{', ..], Some(depth)) => {
                 if depth >= DEPTH_MAX {
                     return None;
@@ -204,7 +214,8 @@ fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> 
     }
 }
 
-/// Bytes of a regular expression of JavaScript. `None` unless it ends in its line, within 1,000 bytes.
+/// Returns the length in bytes of a JavaScript regular expression. `None` unless it ends in its line, within 1,000
+/// bytes.
 fn regular_expression(rest: &str) -> Option<usize> {
     let mut at = 1;
     let mut in_class = false;
@@ -222,13 +233,15 @@ fn regular_expression(rest: &str) -> Option<usize> {
 
 /// The nodes of a file. `None` if its brackets or its indentation do not match.
 pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
+    // The groups that are not closed yet. The first entry collects the nodes of the file itself.
     let mut open = vec![Node::default()];
     for node in tokens(text, language)? {
         if node.is_group() {
             open.push(node);
         } else if is_among(node.text, ") ] }") {
             let mut group = open.pop().filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
-            // Formatters add a comma when they break a line. In Python a single comma makes a tuple.
+            // Drop a trailing comma, because formatters add one when they break a line. Keep it in Python's `(a,)`,
+            // where it makes a tuple.
             let commas = group.inner.iter().filter(|it| it.text == ",").count();
             let comma_makes_tuple = language == Python && commas <= 1 && group.text == "(";
             group.inner.pop_if(|it| it.text == "," && !comma_makes_tuple);
@@ -301,7 +314,7 @@ pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> V
     all
 }
 
-/// Whether a statement ends without a semicolon.
+/// Whether `statement` ends before the node `next`, although there is no semicolon between them.
 fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> bool {
     let Some(last) = statement.last() else {
         return false;
@@ -316,12 +329,14 @@ fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> b
             let ends_with_block = last.text == "{" && !is_among(next.text, "; . , ?");
             is_inner_attribute || ends_with_block
         }
+        // Go and JavaScript: within a line, only a block ends a statement. A line break ends it between two operands.
         _ if next.indent.is_none() => last.text == "{" && next.is_word(),
         _ => (is_operand(last) || last.is_group()) && is_operand(next) && !next.text.starts_with('`'),
     }
 }
 
-/// All tokens of the nodes, without the content of `omitted`. An empty text closes a group.
+/// Flattens the nodes into a list of tokens, without the content of the group `omitted`. An empty token marks the end
+/// of each group, in place of its closing bracket.
 pub(crate) fn flat<'a>(nodes: &[Node<'a>], omitted: Option<&Node<'a>>) -> Vec<&'a str> {
     let mut texts = Vec::new();
     for node in nodes {

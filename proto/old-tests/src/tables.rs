@@ -1,4 +1,7 @@
-//! Finds the tables of cases in an old file: the lists for whose every row a test asserts something.
+//! Finds the tables of cases in an old file: the lists that a test loops over, with an assertion for each row.
+//!
+//! A new row in such a table only adds a case, so `growth.rs` accepts it. A new element in any other list may weaken a
+//! test, for example if the list holds the allowed results.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +11,16 @@ use crate::syntax::{BREAK, Node, flat, is_among, statements};
 
 /// Calls and annotations that run a test once for each element of a list.
 const CASE_CALLS: &str = "parametrize expand each ValueSource CsvSource";
-/// Most nodes of an assignment before its list.
+/// Most nodes of an assignment's *head*, the part before its list, that are examined.
 const HEAD_MAX: usize = 16;
 
-/// The tables of one file. Any other list may allow more results when it grows.
+/// The tables of one file.
 pub(crate) struct Tables<'a> {
     language: Language,
-    /// The addresses of the brackets and names that a loop or a case call reads as its cases.
+    /// The opening brackets and names from which a loop or one of `CASE_CALLS` takes its cases. Each is stored as the
+    /// address of its token in the file's text, which identifies that one occurrence.
     places: BTreeSet<*const u8>,
+    /// The names of the variables that hold a table.
     names: BTreeSet<&'a str>,
 }
 
@@ -23,7 +28,9 @@ impl<'a> Tables<'a> {
     pub(crate) fn of(old: &[Node<'a>], language: Language) -> Tables<'a> {
         let mut tables = Tables { language, places: BTreeSet::new(), names: BTreeSet::new() };
         tables.collect(old);
-        // A list that is also searched, as in `a in KNOWN`, allows more results when it grows.
+        // A list that is also searched, as in `a in KNOWN`, is not a table, because it allows more results when it
+        // grows.
+        // The `in` of the loop itself is in `places`, and is not a search.
         let all = flat(old, None);
         for name in (0..all.len()).filter_map(|at| searched_name(&all[at..])) {
             if !tables.places.contains(&name.as_ptr()) {
@@ -47,7 +54,8 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// The `cases` of `for it in cases: assert f(it)` or `cases.forEach((it) => expect(it))`.
+    /// If the statement is a loop with an assertion, returns the expression that it loops over. That is the `cases` of
+    /// `for it in cases: assert f(it)` or `cases.forEach((it) => expect(it))`.
     fn asserting_loop<'n>(&self, statement: &'n [Node<'a>]) -> Option<&'n [Node<'a>]> {
         let (head, body) = match (self.language, statement) {
             (_, [list @ .., dot, call, body]) if dot.text == "." && call.text == "forEach" => {
@@ -60,12 +68,14 @@ impl<'a> Tables<'a> {
         };
         let keywords = if self.language == Java { ":" } else { "in of range" };
         let list = &head[head.iter().position(|it| is_among(it.text, keywords))? + 1..];
-        // In Go, only a function that gets `t` can fail the test.
+        // In Go, any use of the test's handle `t` counts as an assertion, because a helper that gets `t` can fail the
+        // test.
         let passes_t = || self.language == Go && flat(body, None).contains(&"t");
         (asserts(body) || passes_t()).then_some(list)
     }
 
-    /// Records an expression that is a whole list, such as `[1, 2]` or `cases`, but not `cfg.Servers` or `range(9)`.
+    /// Records an expression as a table if it is a whole list, such as `[1, 2]` or `cases`, but not `cfg.Servers` or
+    /// `range(9)`.
     fn add(&mut self, expression: &[Node<'a>]) {
         match expression {
             [name] if name.is_word() => {
@@ -86,7 +96,8 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Whether the old node at this place is a table.
+    /// Whether `nodes[at]`, a node of the old file, is a table: a list that is looped over directly, or that is
+    /// assigned to the variable of a table.
     pub(crate) fn contains(&self, nodes: &[&Node<'_>], at: usize) -> bool {
         if self.places.contains(&nodes[at].text.as_ptr()) {
             return true;
@@ -103,7 +114,8 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// Whether the nodes before a list are like `CASES =`, `let cases = vec!` or `tests := []row`.
+    /// Whether the nodes before a list are like `CASES =`, `let cases = vec!` or `tests := []row`, and assign to the
+    /// variable of a table.
     fn assigns_to_table(&self, head: &[&Node<'_>]) -> bool {
         let Some(at) = head.iter().position(|it| it.text == "=") else { return false };
         let value = &head[at + 1..];
@@ -133,7 +145,7 @@ fn head_of<'s, 'n, 'a>(nodes: &'s [&'n Node<'a>], at: usize) -> &'s [&'n Node<'a
     &nodes[(0..=at).rev().take(HEAD_MAX).find(is_start).unwrap_or(at)..at]
 }
 
-/// The `KNOWN` of tokens that begin like `in KNOWN` or `KNOWN.includes`.
+/// If the tokens begin with a search in a list, such as `in KNOWN` or `KNOWN.includes`, returns the name of the list.
 fn searched_name<'a>(tokens: &[&'a str]) -> Option<&'a str> {
     match tokens {
         ["in", "self", ".", name, ..] | ["in", name, ..] | [name, ".", "includes" | "contains", ..] => Some(name),

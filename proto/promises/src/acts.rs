@@ -1,7 +1,9 @@
-//! Which events are positive acts, and which stops cover each of them.
+//! Finds the *acts* among the events of a journal, and the stops that cover each act. An act here is any event that
+//! permits or advances something, so that a stop must prevent it. It is not an act of the root. `latches.rs` then
+//! checks that no act has happened while one of its stops was in force.
 //!
-//! This file states the scope of a stop in its own words, from the events alone. It never calls the product's `Reach`
-//! or `covers`, so that a gap there shows.
+//! This file defines the scope of a stop a second time, from the events alone. It never calls the product's `Reach` or
+//! `covers`, so that a gap in those functions is detected.
 //!
 //! | act | stopped by `everything`, and by a RED on |
 //! |---|---|
@@ -11,8 +13,11 @@
 //! | a proof, a gate, a review | its mission, and the signer |
 //! | a check | its repository, the class of landings, and the signer |
 //!
-//! Only a RED on a person stops that person's approval. A RED on a signer also voids all earlier results and approvals
-//! of that signer. Below [`SCOPE_LEVEL`] the journal promises less, so only the steps of intents and missions are acts.
+//! A person's approval is stopped only by a RED on that person. An act can also *rest on* earlier results and
+//! approvals, such as a passed check. A RED on a signer *voids* all earlier results and approvals of that signer, so no
+//! later act may rest on them.
+//!
+//! Below [`SCOPE_LEVEL`] the journal promises less, so only the steps of intents and missions are acts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,11 +37,11 @@ use crate::facts::{covering_scopes, involved_subjects};
 /// An event that a stop must prevent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Act {
-    /// The act in words.
+    /// A description of the act, for error messages.
     pub what: String,
     /// The stops that cover it.
     pub cover: Cover,
-    /// The signer of a void result or approval that the act counts, with the position of that result.
+    /// If the act rests on a void result or approval: its signer and its position. That is a violation.
     pub void: Option<Signed>,
 }
 
@@ -49,7 +54,8 @@ pub enum Cover {
     AnyStop,
     /// The act is a step of a reset that names these grounds.
     Reset(BTreeSet<GroundNumber>),
-    /// A stop of this person, who approves a reset. It needs this many approvals, which these persons can give.
+    /// The act is a person's approval of a reset. Holds that person, the number of approvals that the reset needs, and
+    /// all persons who could approve. A stop of the person covers the act only if enough other persons are not stopped.
     ResetApproval(SubjectId, u64, BTreeSet<SubjectId>),
 }
 
@@ -61,7 +67,7 @@ pub type Signed = (SubjectId, u64);
 pub struct Acts {
     /// The acts so far.
     pub by_position: BTreeMap<u64, Act>,
-    /// 0 if the leaves begin after the genesis.
+    /// The journal's feature level. It starts at 0 if the events begin after the genesis.
     feature_level: u64,
     approvals_required: u64,
     subjects: BTreeMap<PublicKey, SubjectId>,
@@ -70,14 +76,15 @@ pub struct Acts {
     latched: BTreeMap<SubjectId, u64>,
     intents: BTreeMap<IntentDigest, Intent>,
     transactions: BTreeMap<TransactionId, IntentDigest>,
-    /// By digest of a receipt: its first report.
+    /// By digest of a passed check's receipt: the runner and the position of its first report.
     checks: BTreeMap<Digest, Signed>,
     /// By digest of a check's definition: its repository.
     repositories: BTreeMap<Digest, Name>,
     missions: BTreeMap<MissionNumber, Mission>,
 }
 
-/// The results and approvals that an act counts. Each entry lists alternatives, of which one must still count.
+/// The results and approvals on which an act rests. Each entry lists alternatives, and at least one of them must not be
+/// void.
 type Results = Vec<Vec<Signed>>;
 
 #[derive(Clone, Debug)]
@@ -97,7 +104,7 @@ struct Mission {
     /// The agent for which workers act.
     principal: Option<SubjectId>,
     confirmations: Vec<Signed>,
-    /// The proof or answer with which the mission would open or advance next.
+    /// The latest proof or person's answer. The mission's next opening or advance rests on it.
     proof: Option<Signed>,
     /// The result of the open run, and its approval.
     run: Vec<Signed>,
@@ -107,7 +114,7 @@ struct Mission {
 }
 
 impl Acts {
-    /// Takes the next event.
+    /// Reads the next event of the journal. If the event is an act, adds it to `by_position`.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.follow_parties(position, event);
         let act = match event {
@@ -120,8 +127,8 @@ impl Acts {
             return;
         };
         let is_void = |(signer, at): &Signed| self.latched.get(signer).is_some_and(|latched_at| latched_at > at);
-        let void = rests_on.into_iter().filter(|alternatives| alternatives.iter().all(is_void));
-        let void = void.flatten().next().filter(|_| self.is_strict());
+        let void_entries = rests_on.into_iter().filter(|alternatives| alternatives.iter().all(is_void));
+        let void = void_entries.flatten().next().filter(|_| self.is_strict());
         self.by_position.insert(position, Act { what, cover, void });
     }
 
@@ -130,6 +137,7 @@ impl Acts {
         self.feature_level >= SCOPE_LEVEL
     }
 
+    /// Keeps the feature level, the required approvals, the keys and the stopped subjects up to date.
     fn follow_parties(&mut self, position: u64, event: &Event) {
         match event {
             Event::Bootstrapped(genesis, _) => {
@@ -141,7 +149,7 @@ impl Acts {
                 self.passkeys = keys.map(|it| (it.id(), it.clone())).collect();
             }
             Event::FeatureLevelRaised(level, _) => {
-                // Earlier latches have voided nothing.
+                // A latch from below `SCOPE_LEVEL` voids no results, so forget those latches.
                 if !self.is_strict() {
                     self.latched.clear();
                 }
@@ -163,13 +171,16 @@ impl Acts {
         }
     }
 
+    /// If the event is a step or an approval of an intent, returns the act's description, the stops that cover it, and
+    /// the results on which it rests.
     fn intent_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
         let digest = match event {
             Event::Frozen(digest, _, intent, _) => {
                 let intent = self.read_intent(*digest, intent);
                 let rests_on = intent.rests_on.clone();
                 self.intents.insert(*digest, intent);
-                // A freeze permits nothing. But here the journal demands the results.
+                // A freeze permits nothing, so no stop covers it. It is still listed as an act, because the journal
+                // checks the intent's results at the freeze, and must refuse void ones.
                 let what = format!("the freeze of {digest}");
                 return Some((what, Cover::Scopes(BTreeSet::new()), rests_on));
             }
@@ -234,6 +245,7 @@ impl Acts {
         }
     }
 
+    /// Records a person's approval, and returns the stops that cover it. `None` if the intent is unknown.
     fn approval_cover(&mut self, position: u64, digest: &IntentDigest, person: &SubjectId) -> Option<Cover> {
         let intent = self.intents.get_mut(digest)?;
         intent.approvals.insert(person.clone(), position);
@@ -250,10 +262,11 @@ impl Acts {
         Some(Cover::ResetApproval(person.clone(), required, able))
     }
 
-    /// Checks, and the gates and reviews of releases. A failure permits nothing, so it is no act.
+    /// Like `intent_act`, for a requested or passed check, and for a passed gate or an approving review of a release. A
+    /// failed result permits nothing, so it is not an act.
     fn result_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
         let has_passed = |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
-        let of_check = |repository: &Name| {
+        let check_scopes = |repository: &Name| {
             BTreeSet::from([
                 RedScope::Everything,
                 RedScope::Repository(repository.clone()),
@@ -264,13 +277,13 @@ impl Acts {
             Event::CheckRequested(job, by) => {
                 let repository = &job.check.repository;
                 self.repositories.insert(job.check.digest(), repository.clone());
-                (&by.subject_id, of_check(repository))
+                (&by.subject_id, check_scopes(repository))
             }
             Event::CheckReported(runner, receipt, signed) if has_passed(receipt) => {
                 let report = self.checks.entry(signed.evidence_digest());
                 report.or_insert((runner.clone(), position));
                 let definition = &receipt.check_optional.as_ref()?.definition_digest;
-                (runner, of_check(self.repositories.get(definition)?))
+                (runner, check_scopes(self.repositories.get(definition)?))
             }
             Event::Evidence(act, by) => {
                 let signed = (by.subject_id.clone(), position);
@@ -296,6 +309,7 @@ impl Acts {
         Some((what, Cover::Scopes(scopes), Vec::new()))
     }
 
+    /// Like `intent_act`, for an event of a mission. Also applies the event to the mission's state here.
     fn mission_act(&mut self, position: u64, event: &MissionEventV1) -> Option<(String, Cover, Results)> {
         let signer = self.signer_of(&event.basis);
         let is_strict = self.is_strict();
@@ -308,6 +322,7 @@ impl Acts {
         let mut rests_on = mission.follow(&event.change, signed);
         let mut scopes = mission.scopes(event.mission, is_strict);
         let what = format!("{} of mission {}", event.change.word(), event.mission);
+        // An arm that does not return makes the event an act that the scopes of the mission and of the signer cover.
         match (&event.change, &event.basis) {
             (MissionChange::Opened | MissionChange::Advanced(_), _) => {}
             (MissionChange::Closed(it), _) if it.disposition == MissionDisposition::Complete => {}
@@ -318,6 +333,7 @@ impl Acts {
                     rests_on.extend(checks.map(|it| vec![it.clone()]));
                 }
             }
+            // The remaining changes can be acts only from `SCOPE_LEVEL` on.
             _ if !is_strict => return None,
             (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..) | RunChange::Ready(_)), _)
             | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
@@ -365,7 +381,8 @@ impl Mission {
         }
     }
 
-    /// Takes a change. Returns the earlier results and approvals that it counts.
+    /// Applies a change, whose signer and position are in `signed`. Returns the earlier results and approvals on which
+    /// the change rests.
     fn follow(&mut self, change: &MissionChange, signed: Option<Signed>) -> Results {
         match change {
             MissionChange::Opened => {
@@ -402,7 +419,8 @@ impl Mission {
         work.any(|it| it.workers.contains(agent))
     }
 
-    /// The scopes whose stop covers a step of the mission.
+    /// The scopes whose stop covers a step of the mission. `is_strict` adds those that count only from `SCOPE_LEVEL`
+    /// on.
     fn scopes(&self, number: MissionNumber, is_strict: bool) -> BTreeSet<RedScope> {
         let agents = self.principal.iter().chain([&self.agent]).cloned();
         let mut scopes = BTreeSet::from([RedScope::Everything, RedScope::Mission(number.id())]);

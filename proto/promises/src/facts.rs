@@ -1,4 +1,5 @@
-//! What the events of a journal say about intents and stops.
+//! Reduces each event of a journal to a *fact*: what the event says about intents and stops. The checks of this crate
+//! and their callers work with these facts. A *ground* is one reason for a stop, which stays until a reset names it.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ pub enum Fact {
         event: EventId,
         /// The intent.
         intent: IntentDigest,
-        /// The scopes that the intent itself names. A stop of one of them covers it.
+        /// The scopes that the intent itself names. A stop of any of these scopes covers the intent.
         scopes: BTreeSet<RedScope>,
     },
     /// An intent was withdrawn.
@@ -67,7 +68,7 @@ pub enum Fact {
 /// A step that needs permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// Decided, with a new capability.
+    /// The intent is approved, and gets a new capability.
     Authorized,
     /// The capability is consumed.
     Prepared,

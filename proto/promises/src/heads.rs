@@ -1,5 +1,8 @@
-//! What counts as landed. A base is a head that a landing has reached under protection, and a commit whose rollback was
-//! ordered is not released. The journal promises this from [`SCOPE_LEVEL`] on.
+//! Checks two promises about what counts as landed. The journal makes them from [`SCOPE_LEVEL`] on.
+//!
+//! First, the *base* that a new branch names must be the head of a protected branch, and that branch must have got
+//! there by a landing or an adoption while it was protected. Second, a release must come from a protected branch, and
+//! must not publish a commit whose rollback was ordered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +16,14 @@ use crate::facts::{Fact, fact_of_event};
 /// Follows the refs through a journal.
 #[derive(Clone, Debug, Default)]
 pub struct Heads {
-    /// The first contradiction.
+    /// The first broken promise, as a sentence.
     pub finding: Option<String>,
     feature_level: u64,
     protections: Vec<ProtectionV1>,
     /// The heads of protected refs.
     heads: BTreeMap<GitRef, Bytes>,
     landings: BTreeMap<IntentDigest, LandPayload>,
-    /// The landings and their rollbacks.
+    /// The intent of each committed transaction. For a rollback, it is the intent of the undone landing.
     transactions: BTreeMap<TransactionId, IntentDigest>,
     rolled_back: BTreeSet<IntentDigest>,
     /// The commits that were undone on a branch, and have not landed there again.
@@ -30,7 +33,7 @@ pub struct Heads {
 }
 
 impl Heads {
-    /// Takes the next event.
+    /// Reads the next event of the journal. Sets `finding` if the event is the first to break a promise.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.follow(event);
         let finding = self.contradiction(event);
@@ -40,7 +43,7 @@ impl Heads {
         }
     }
 
-    /// Updates the known refs. The result only serves `?`: `None` means that the event changes nothing here.
+    /// Updates the known refs. Returns an `Option` only so that the body can use `?`, and the caller ignores it.
     fn follow(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Bootstrapped(genesis, _) => {
@@ -69,6 +72,7 @@ impl Heads {
             | Event::EffectResolved(id, OutcomeKind::Done, head) => {
                 let intent = self.transactions.get(id)?;
                 let branch = self.landings.get(intent)?.resource.clone();
+                // The commit has landed again, unless this outcome belongs to an intent whose rollback was ordered.
                 if !self.rolled_back.contains(intent) {
                     self.undone.remove(&(branch.clone(), head.clone()));
                 }
@@ -96,12 +100,14 @@ impl Heads {
         }
     }
 
+    /// Describes the violation if `base` is not the known head of a protected branch.
     fn false_base(&self, land: &LandPayload, base: &BaseV1) -> Option<String> {
         let branch = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
         (self.heads.get(&branch) != Some(&base.head))
             .then(|| format!("has a base on {} that was not reached under protection", base.reference))
     }
 
+    /// Describes the violation if the intent promotes a release of an undone commit, or of an unprotected branch.
     fn false_release(&self, intent: &IntentDigest) -> Option<String> {
         let released = self.promotions.get(intent)?;
         let (branch, _) = released;
@@ -115,6 +121,6 @@ impl Heads {
 
 /// In a repository without an entry in `protections`, every branch is protected.
 fn is_protected(protections: &[ProtectionV1], branch: &GitRef) -> bool {
-    let mut own = protections.iter().filter(|it| it.repository == branch.repository);
-    own.all(|it| it.covers(branch.reference.as_str()))
+    let mut of_repository = protections.iter().filter(|it| it.repository == branch.repository);
+    of_repository.all(|it| it.covers(branch.reference.as_str()))
 }

@@ -1,9 +1,9 @@
-//! From a latch until its reset, no [`Act`] in its scope happens. What a stopped party has signed before never counts,
-//! also after the reset.
+//! Checks the promise of a stop: from a latch until its reset, no [`Act`] in the latch's scope happens. Results and
+//! approvals that a stopped party has signed before the latch never count again, not even after the reset.
 //!
-//! A latch adds a *ground*: a reason for which scopes are frozen until a reset names it. A reset is itself an
-//! intent. It may take its steps once every stop is complete, if it names all grounds that freeze its scopes. A stopped
-//! person may approve it only if too few other persons remain.
+//! A latch adds a *ground*: a reason that keeps some scopes frozen until a reset names the ground. A reset is itself an
+//! intent. It may take its steps only once every stop is complete, and only if no other ground keeps the same scopes
+//! frozen. A stopped person may approve a reset only if too few other persons remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ use crate::facts::Fact;
 /// By intent of a reset: the grounds that the reset names.
 pub type Resets = BTreeMap<IntentDigest, BTreeSet<GroundNumber>>;
 
-/// Checks only the steps of intents, by the scopes that each intent itself names. [`check_acts`] knows all acts.
+/// Checks only the steps of intents, by the scopes that each intent itself names. [`check_acts`] can check all kinds of
+/// acts.
 ///
 /// # Errors
 /// The first positive step in a stopped scope.
@@ -24,7 +25,8 @@ pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String>
     let mut covers = BTreeMap::from_iter(resets.iter().map(|(it, grounds)| (*it, Cover::Reset(grounds.clone()))));
     let mut intents = BTreeMap::new();
     let mut acts = BTreeMap::new();
-    let is_change = |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
+    // An intent that changes the organism gets no scopes here, so every stop covers it, unless it is a reset.
+    let changes_organism = |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
     for (position, fact) in facts {
         let intent = if let Fact::Positive { intent, transaction, .. } = fact {
             intents.extend(transaction.map(|it| (it, *intent)));
@@ -33,7 +35,7 @@ pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String>
             intents.get(transaction)
         } else {
             if let Fact::Frozen { intent, scopes, .. } = fact
-                && !scopes.iter().any(is_change)
+                && !scopes.iter().any(changes_organism)
             {
                 covers.insert(*intent, Cover::Scopes(scopes.clone()));
             }
@@ -56,7 +58,7 @@ pub fn check_acts(facts: &BTreeMap<u64, Fact>, acts: &BTreeMap<u64, Act>) -> Res
         let Some(Act { what, cover, void }) = acts.get(position) else {
             continue;
         };
-        if stops.cover(cover) {
+        if stops.forbid(cover) {
             return Err(format!("{what} at {position}, although its scope is stopped"));
         }
         if let Some((signer, signed)) = void {
@@ -96,7 +98,7 @@ impl<'a> Stops<'a> {
     }
 
     /// Whether the stops forbid an act with this cover.
-    fn cover(&self, cover: &Cover) -> bool {
+    fn forbid(&self, cover: &Cover) -> bool {
         let frozen = || self.frozen.values().copied().flatten();
         match cover {
             Cover::Scopes(scopes) => frozen().any(|it| scopes.contains(it)),
@@ -107,12 +109,13 @@ impl<'a> Stops<'a> {
                     let named = RedScope::Subject((*subject).clone());
                     frozen().all(|scope| *scope != named)
                 };
+                // A stopped person must not approve if enough free persons could do so.
                 !is_free(&person) && able.iter().filter(is_free).count() as u64 >= *required
             }
         }
     }
 
-    /// Whether another ground keeps a scope frozen that a reset of these grounds would open.
+    /// Whether a reset of the `named` grounds would open a scope that some other ground also freezes.
     fn leaves_scope_frozen(&self, named: &BTreeSet<GroundNumber>) -> bool {
         let frozen_scopes = |is_named: bool| {
             let grounds = self.frozen.iter();

@@ -1,4 +1,5 @@
-//! `redlatch-promises`, the checks of a journal that the simulator and `redlatch chaos` share. Pure.
+//! `redlatch-promises`, the checks of a journal that the simulator and `redlatch chaos` share. A *promise* is a rule
+//! that the events of every journal must obey. The crate is pure: it does no I/O.
 //!
 //! ```text
 //!   events ─┬─▶ facts, acts ─▶ latches: nothing positive in a stopped scope
@@ -7,7 +8,7 @@
 //! ```
 //!
 //! Each check returns the first contradiction as a sentence. This crate must not use the rules of `redlatch-journal`,
-//! because it would repeat their mistakes.
+//! because it could then not detect mistakes in those rules.
 
 #![forbid(unsafe_code)]
 

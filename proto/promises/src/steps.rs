@@ -1,4 +1,4 @@
-//! The steps of an intent towards its effect.
+//! Checks that the steps of each intent towards its effect happen in order, and that no permission is used twice.
 //!
 //! ```text
 //!   frozen ─intent─▶ authorized ─capability─▶ prepared ─transaction─▶ committed ─marker─┬▶ claimed
@@ -30,7 +30,7 @@ pub struct IntentStep {
 }
 
 impl IntentStep {
-    /// The step that an event makes, if any. `transactions` has the intent of each earlier transaction.
+    /// The step that an event records, if any. `transactions` has the intent of each earlier transaction.
     pub fn of(event: &Event, transactions: &BTreeMap<TransactionId, IntentDigest>) -> Option<IntentStep> {
         let intent_of = |transaction| transactions.get(transaction).copied();
         let (intent, consumes, produces, until_ms) = match event {
@@ -107,7 +107,7 @@ pub fn check_order(steps: &BTreeMap<u64, IntentStep>) -> Result<(), String> {
     Ok(())
 }
 
-/// The steps whose token a step may consume. Empty for a step that consumes none: a freeze, and the order to
+/// The steps whose token `step` may consume. Empty for a step that consumes no token: a freeze, and the order to
 /// undo an effect.
 fn allowed_producers(step: &str) -> &'static [&'static str] {
     match step {

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The error of an operation that did not happen because the process must stop. Other crates get this value only from
-/// an alarm, so they cannot return it without raising one.
+/// an alarm, so they cannot return it unless the alarm is raised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stopping(());
 
 impl Stopping {
-    /// For state that a panic may have left half changed. No alarm is raised then.
+    /// Creates the error without raising an alarm. `StoredState` returns it if a panic may have left its state half
+    /// changed.
     pub(crate) fn after_panic() -> Stopping {
         Stopping(())
     }
@@ -56,7 +57,7 @@ impl<C: Clone + Display> Alarm<C> {
         Stopping(())
     }
 
-    /// Refuses if there is a cause.
+    /// Returns an error if the alarm is raised.
     pub fn check(&self) -> Result<(), Stopping> {
         if self.is_raised() { Err(Stopping(())) } else { Ok(()) }
     }
@@ -80,7 +81,7 @@ impl<C: Clone + Display> Alarm<C> {
             if let Some(cause) = cause.borrow_and_update().clone() {
                 return cause;
             }
-            // The sender belongs to `self`, so it cannot close while we wait.
+            // The sender belongs to `self`, so it cannot close during this wait.
             if cause.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }

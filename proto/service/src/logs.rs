@@ -1,7 +1,7 @@
 //! Logs: one record per line on standard error, as JSON or text, with RFC 3339 times in UTC.
 //!
 //! Records about an intent have its digest in the field [`INTENT_ID`]. Secrets have no `Debug` or `Display`, so they
-//! cannot get into a record. Nothing is filtered here.
+//! cannot get into a record. This module therefore does not search records for secrets.
 
 #[cfg(not(madsim))]
 mod stderr;
@@ -49,7 +49,8 @@ impl ProcessError for LogsError {
     }
 }
 
-/// These modules warn of an offline peer ten times a second. openraft's heartbeat warns once, and names the peer.
+/// Filter directives that silence two modules of openraft, which warn of an offline peer ten times a second. Nothing is
+/// lost, because openraft's heartbeat also warns, once, and names the peer.
 const REPEATED_WARNINGS: &str = "openraft::replication=error,openraft::engine::handler::replication_handler=error,";
 
 /// Parses the filter that selects the records.
@@ -59,8 +60,9 @@ pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
         .map_err(|source| LogsError::Filter { filter: logs.filter.clone(), source })
 }
 
-/// Repeats each directive for `redlatch_link` for the two crates whose modules it re-exports. A record's target names
-/// the crate that defines the module. The written directives come last, so that they win.
+/// Copies each directive for `redlatch_link` to `redlatch_base` and `redlatch_service`. `redlatch_link` re-exports the
+/// modules of those crates, but a record's target names the crate that defines the module. The configured directives
+/// come last, so that they override the copies.
 fn with_moved_modules(filter: &str) -> String {
     let tails = filter.split(',').filter_map(|it| it.strip_prefix("redlatch_link"));
     let added: String =

@@ -65,20 +65,20 @@ impl Passphrase {
         Passphrase(Zeroizing::new(bytes))
     }
 
-    /// Reads a file that only its owner may read. Ignores one line end at the end.
+    /// Reads a file that only its owner may read. Ignores one final newline.
     pub fn read(path: &Path) -> Result<Passphrase, PassphraseError> {
         Passphrase::from_file_content(file::read_private(path)?, path)
     }
 
-    /// Reads a credential by name. The service manager restricts access by an access list, which the file's mode does
-    /// not show.
+    /// Reads a credential by name. Does not check the file's mode, because the service manager restricts access with an
+    /// access control list, which the mode does not show.
     pub fn of_credential(name: &str) -> Result<Passphrase, PassphraseError> {
         Passphrase::of_credential_in(supervisor::credentials().as_deref(), name)
     }
 
     fn of_credential_in(folder: Option<&Path>, name: &str) -> Result<Passphrase, PassphraseError> {
-        let plain = !name.is_empty() && !name.starts_with('.') && !name.contains('/');
-        if !plain {
+        let is_plain_name = !name.is_empty() && !name.starts_with('.') && !name.contains('/');
+        if !is_plain_name {
             return Err(PassphraseError::NotAName { name: name.to_owned() });
         }
         let path = folder.ok_or(PassphraseError::NoCredentials)?.join(name);

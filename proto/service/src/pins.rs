@@ -42,7 +42,7 @@ pub enum PinsError {
         /// The line, from 1.
         line: usize,
     },
-    /// A Windows editor has saved the list, which changes its digest.
+    /// The list has a byte-order mark or CRLF line ends, as a Windows editor saves it. That changes its digest.
     #[error("{} has a byte-order mark or CRLF line ends: they change its digest", path.display())]
     Saved {
         /// The file.
@@ -108,7 +108,8 @@ pub fn policy_digest<P: Serialize>(policy: &P) -> Result<Digest, ConfigError> {
     Ok(Digest::of(config::print(policy)?.as_bytes()))
 }
 
-/// Returns the digests of this process. An empty `list` allows every build; only a development organism accepts that.
+/// Returns the digests of this process. `list` is the path of the list of builds. An empty path allows every build,
+/// which only a development organism accepts.
 pub fn runs_as<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, PinsError> {
     let policy = policy_digest(policy)?;
     let build_id = build_id();

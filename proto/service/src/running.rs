@@ -9,7 +9,8 @@ use redlatch_base::transport::{self, Listener, Routes, TransportError};
 use redlatch_base::world::{self, JoinHandle};
 use tokio::sync::watch;
 
-/// Longest wait for tasks that were aborted. A task that hangs in the disk does not end earlier.
+/// Longest wait for tasks that were aborted. The wait needs a limit, because a task that is blocked on the disk does
+/// not react to the abort.
 const ABORT_WAIT: Duration = Duration::from_secs(1);
 
 /// The servers and tasks of a service.
@@ -36,7 +37,7 @@ impl Running {
         self.servers.push(world::spawn(server));
     }
 
-    /// Returns when the service begins to stop. A stream that a caller keeps open must end then,
+    /// Resolves when the service begins to stop. A stream that a caller keeps open must end then,
     /// because the servers wait for open calls.
     pub fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopped = self.stop.subscribe();
@@ -78,7 +79,7 @@ impl Running {
             for server in &self.servers {
                 server.abort();
             }
-            // The next process can then use the addresses and the store.
+            // Wait until they have released the addresses and the store, so that the next process can use both.
             let all = async { (join_all(self.servers).await, join_all(self.tasks).await) };
             let _ = world::timeout(ABORT_WAIT, all).await;
         }

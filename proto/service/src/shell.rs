@@ -93,7 +93,7 @@ pub trait Service {
         Vec::new()
     }
 
-    /// Returns the settings that cannot do what they say.
+    /// Returns the *flaws*: settings with which the process can run, but which cannot work as written.
     fn flaws(_: &Self::Config, _: &Self::Files) -> Vec<Flaw> {
         Vec::new()
     }
@@ -112,7 +112,8 @@ pub trait Service {
     }
 
     /// Starts the process and resolves when it serves. The shell drops this future if it receives a stop signal first.
-    /// Until then, `/readyz` reports the condition `starting`. Its text should say what the start waits for.
+    /// During the start, `/readyz` reports the condition `starting` as unmet. The service should keep that condition's
+    /// text up to date with what the start waits for.
     ///
     /// # Errors
     /// [`Failure`], which ends the process.
@@ -253,7 +254,7 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
     Ok(())
 }
 
-/// Returns a line for each flaw, or fails with all flaws if one is not tolerated.
+/// Returns a warning for each flaw, for `config check`. If any flaw is not tolerated, fails with all flaws instead.
 fn warnings(flaws: Vec<Flaw>) -> Result<Vec<String>, Failure> {
     let are_tolerated = flaws.iter().all(|it| it.is_tolerated);
     let texts = flaws.into_iter().map(|it| it.text);
@@ -301,11 +302,11 @@ fn serve<S: Service>(config: S::Config) -> Result<(), Failure> {
     })?;
     let diagnostics = Diagnostics { descriptors: vec![redlatch_proto::FILE_DESCRIPTOR_SET], ..Diagnostics::default() };
     report_flaws(&S::flaws(&config, &files), &diagnostics);
-    // Must exist before the endpoint does: a process without conditions counts as ready.
+    // Add this condition before the endpoint starts, because a process without conditions counts as ready.
     let starting = diagnostics.readiness.condition("start", "opening the store");
     let validity = S::credentials(&files).validity();
     let certificate_status = CertificateStatus::new(&diagnostics, &validity, world::now_unix_ms());
-    // Started outside this runtime, because the endpoint has its own.
+    // The endpoint starts outside `runtime`, because it has a runtime of its own.
     let _endpoint = diagnostics::start(settings.diagnostics, diagnostics.clone())?;
     let result = runtime.block_on(run_until_stopped::<S>(config, files, diagnostics, starting, certificate_status));
     if result.is_err() {
@@ -324,7 +325,8 @@ async fn run_until_stopped<S: Service>(
 ) -> Result<(), Failure> {
     let credentials = S::credentials(&files).clone();
     let identity = credentials.identity().short();
-    // Must run during the start: the start may wait for peers that accept this process only with a new certificate.
+    // SIGHUP must already work during the start, because the start may wait for peers that accept this process only
+    // with a new certificate.
     match signal(SignalKind::hangup()) {
         Ok(hangup) => drop(world::spawn(maintain_certificate(hangup, credentials, certificate_status))),
         Err(error) => tracing::warn!(%error, "SIGHUP will not reload the certificates"),
@@ -343,12 +345,13 @@ async fn run_until_stopped<S: Service>(
     };
     starting.met();
     world::spawn(supervisor::feed_watchdog());
-    // The process also works without its supervisor.
+    // Ignore an error, because the process also works without its supervisor.
     let _ = supervisor::notify(Notification::Ready);
     let stop = async {
         stop_signal.await;
         let _ = supervisor::notify(Notification::Stopping);
-        // Load balancers then send no new calls while open ones finish.
+        // Add an unmet condition. The process is then not ready, so load balancers send no new calls while open calls
+        // finish.
         readiness.condition("stop", "this process is stopping");
         tracing::info!("stopping: open calls may finish");
     };
@@ -382,7 +385,7 @@ async fn maintain_certificate(mut hangup: Signal, credentials: Credentials, cert
         let now_ms = world::now_unix_ms();
         certificate_status.show(&validity, now_ms);
         let health = validity.health(now_ms);
-        // The text changes once a day, because it contains the remaining days.
+        // A warning is repeated once a day, because its text contains the remaining days, and so changes daily.
         if health != logged {
             match &health {
                 Health::Good => {}

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::alarm::{Alarm, Stopping};
 
-/// State that nobody can use any more once the process must stop.
+/// State behind a lock that refuses all access once the process must stop.
 #[derive(Debug)]
 pub struct StoredState<T, C> {
     state: Mutex<T>,
@@ -49,8 +49,8 @@ impl<T, C: Clone + Display> StoredState<T, C> {
         Ok(StateGuard { state, turn: None, panicked: &self.panicked })
     }
 
-    /// Waits for the state, for work that may pile up. A caller of [`StoredState::lock`] waits for at most one such
-    /// task, and passes all others.
+    /// Locks the state with low priority, for work that may pile up. Such tasks wait in a queue of their own. So a
+    /// caller of [`StoredState::lock`] waits for at most one of them, and overtakes all others.
     ///
     /// # Errors
     /// As [`StoredState::lock`].

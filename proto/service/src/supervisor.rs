@@ -1,4 +1,5 @@
-//! Notifies the process's supervisor by the systemd protocol (sd_notify(3)), and finds the credentials from it.
+//! Notifies the process's supervisor by the systemd protocol (sd_notify(3)), and finds the credentials that the
+//! supervisor provides.
 //!
 //! Without `NOTIFY_SOCKET` in the environment there is no supervisor, and nothing is sent. A process must also run
 //! while its supervisor is unreachable, so callers may ignore errors.

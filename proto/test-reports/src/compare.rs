@@ -1,4 +1,5 @@
-//! Finds the tests that passed on a base, and no longer pass.
+//! Finds the tests that passed on a base, and no longer pass. A runner uses this to compare the report of a candidate
+//! with the reports of its base.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,10 +10,11 @@ use regex::Regex;
 use crate::Outcome::{Passed, Skipped};
 use crate::{Report, Test, pattern};
 
-/// How pytest names an argument that has no short text: by its parameter and its row, as in `test_a[url7-out7]`.
+/// Matches the row numbers in the name of a parametrised test, such as the 7 in `test_a[url7-out7]`. pytest names an
+/// argument that has no short text by its parameter and its row in the table of cases.
 static ROW_NUMBER: LazyLock<Regex> = LazyLock::new(|| pattern(r"([A-Za-z_])[0-9]+([-\]])"));
 
-/// What a run lacks.
+/// One way in which a run passes fewer tests than its base.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// The test has not run.
@@ -55,19 +57,23 @@ impl Report {
         self.0.get(&(Passed, test.clone())).copied().unwrap_or(0)
     }
 
-    /// What this run lacks of the tests that passed in both runs of its base. Both may be the same run.
+    /// Lists the tests that passed in both runs of the base, but have not passed in this run. `base` and `base_again`
+    /// may be the same report.
     ///
-    /// A test may come back under its name in another group, because its file has moved, or in another row of its
-    /// table. Any other passed test can stand in for one without a lasting name.
+    /// A test is not lost if it passes under the same name in another group, because its file has moved. Nor is it lost
+    /// if it passes in another row of its table. Tests without a name, or with another name in each run of the base,
+    /// are only counted: any passed test that is left over can stand in for one of them.
     pub fn lost_since(&self, base: &Report, base_again: &Report) -> Vec<Loss> {
         let mut unmatched = BTreeMap::from_iter(self.tests(Passed));
         let mut nameless = base.count(Passed).min(base_again.count(Passed));
+        // First match each test by group and name. `absent` has each test with the number of its unmatched passes.
         let mut absent = Vec::new();
         for (test, count) in base.tests(Passed).filter(|(it, _)| !it.name.is_empty()) {
             let lasting = count.min(base_again.passes_of(test));
             nameless = nameless.saturating_sub(lasting);
             absent.push((test, take(unmatched.get_mut(test), lasting)));
         }
+        // Then match the remaining tests by name alone, without row numbers.
         let mut by_name: BTreeMap<String, u64> = BTreeMap::new();
         for (test, count) in unmatched {
             let sum = by_name.entry(unnumbered(&test.name)).or_default();
@@ -77,7 +83,8 @@ impl Report {
         for (test, count) in absent.into_iter().filter(|(_, count)| *count > 0) {
             let name = unnumbered(&test.name);
             let is_newly_skipped = self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone()));
-            // A row that was always skipped can have moved to this number.
+            // A newly skipped test is lost, unless its name has a row number. The skipped test may then be another row
+            // that was always skipped, and that has moved to this number.
             let may_have_moved = !is_newly_skipped || name != test.name;
             if may_have_moved && take(by_name.get_mut(&name), count) == 0 {
                 continue;
@@ -86,6 +93,7 @@ impl Report {
         }
         // Missing tests come first.
         lost.sort_by_key(|it| !matches!(it, Loss::Missing(_)));
+        // The passes that are still left over stand in for the nameless tests.
         let fewer = by_name.into_values().fold(nameless, u64::saturating_sub);
         if fewer > 0 {
             lost.push(Loss::Fewer(fewer));

@@ -1,4 +1,5 @@
-//! Reads a report file: JUnit XML, the JSON of Jest, Vitest and RSpec, or what a tool would have printed.
+//! Reads a report file: JUnit XML, the JSON of Jest, Vitest and RSpec, or a tool's printed output that was saved to
+//! a file. The first character tells the format.
 
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
@@ -63,7 +64,7 @@ fn read_junit(text: &str, report: &mut Report) -> Result<(), String> {
     }
 }
 
-/// Jest and Vitest write the first member, and RSpec the others.
+/// A report in JSON. Jest and Vitest fill `files`, and RSpec fills `examples` and `summary`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Results {
@@ -89,7 +90,7 @@ struct Case {
     name: String,
     file_path: String,
     status: String,
-    /// Jest's `test.failing`.
+    /// Set by Jest's `test.failing`, for a test that is expected to fail. Its "pass" counts as skipped.
     failing: bool,
 }
 
@@ -112,9 +113,10 @@ impl Case {
 fn read_json(text: &str, report: &mut Report) -> Result<(), serde_json::Error> {
     let results: Results = serde_json::from_str(text)?;
     for file in &results.files {
-        // The path is absolute, and a checkout has no fixed place.
+        // The path is absolute, and differs between checkouts. Keep only the part inside the checkout's folder `tree`.
         let group = file.name.split_once("/tree/").map_or(file.name.as_str(), |(_, inner)| inner);
         file.cases.iter().for_each(|it| report.add(it.outcome(), group, &it.name, 1));
+        // A file can fail without a failed test, for example if it cannot be loaded. Count that as one failure.
         let is_broken = file.status == "failed" && file.cases.iter().all(|it| it.outcome() != Failed);
         if is_broken {
             report.add(Failed, group, "", 1);

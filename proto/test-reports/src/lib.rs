@@ -5,7 +5,8 @@
 //!   JUnit XML, JSON, TAP files ──┴─▶ Report ─▶ lost_since(base): the tests that no longer pass
 //! ```
 //!
-//! The crate does no I/O. A report is the word of the code under test, so names are only text, and sizes are bounded.
+//! The crate does no I/O. The code under test writes the reports, so they are not trusted: names are treated as plain
+//! text, and all sizes are limited.
 
 #![forbid(unsafe_code)]
 
@@ -89,7 +90,7 @@ pub enum Unreadable {
     Malformed(String),
 }
 
-/// The tests of one run.
+/// The tests of one run: how often each test has ended with each outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report(BTreeMap<(Outcome, Test), u64>);
 
@@ -115,8 +116,8 @@ impl Report {
             return;
         }
         let plain = |text: &str| cut(text.trim()).replace(char::is_control, " ");
-        let known = self.0.entry((outcome, Test { group: plain(group), name: plain(name) })).or_default();
-        *known = known.saturating_add(count);
+        let total = self.0.entry((outcome, Test { group: plain(group), name: plain(name) })).or_default();
+        *total = total.saturating_add(count);
     }
 
     /// The tests with this outcome, each with how often it occurs.

@@ -1,7 +1,9 @@
 //! Reads the results that test tools print.
 //!
-//! Tests print too, and may print anything. So a line about one test counts only when the tool's totals follow it, and the
-//! totals decide whether a test has failed. Tests beyond the named ones are counted without a name.
+//! A tool prints one line for each test, and then its *totals*, such as `3 passed, 1 failed`. But the tests themselves
+//! print too, and may print anything. So a line about one test is only *pending* until the totals follow it, and the
+//! totals decide whether any test has failed. If the totals count more tests than the lines have named, the further
+//! tests are recorded without a name.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -13,7 +15,7 @@ use serde::Deserialize;
 use crate::Outcome::{self, Failed, Passed, Skipped};
 use crate::{Report, TESTS_MAX, Unreadable, cut, pattern, tap};
 
-/// How one tool prints its results.
+/// How one tool prints its results. The words in backticks below are the names of capture groups in the patterns.
 struct Format {
     /// A line that names the `group` of the following tests.
     heading: Option<Regex>,
@@ -84,13 +86,15 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
 
 static COLOUR: LazyLock<Regex> = LazyLock::new(|| pattern(r"\x1b\[[0-9;]*[A-Za-z]"));
 static COUNT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?(\w+)|^(\w+) (\d+)"));
-/// Totals that state all tests, and how many have not passed. Each has the word with which its format's totals begin.
+/// Totals that give the number of all tests and of those that have not passed, but not the number of passed tests.
+/// `normalised` rewrites them to the usual form, and begins that line with the tool's name, which is listed here.
 static SUMS: LazyLock<[(&str, Regex); 2]> = LazyLock::new(|| {
     [
         ("unittest", pattern(r"(?m)^Ran (?<all>\d+) tests? in \S+\n\n(?:OK|FAILED|NO TESTS RAN)(?<rest>.*)")),
         ("minitest", pattern(r"(?m)^(?<all>\d+) (?:runs|tests), \d+ assertions,(?<rest>.*)")),
     ]
 });
+/// One count in such totals, such as `2 failures` or `skipped=1`.
 static SUMMAND: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?([a-z]+)|(\w[\w ]*)=(\d+)"));
 /// A test of unittest with a docstring has its result on the next line.
 static DOCSTRING: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^(\w+ \([\w.]+\))\n.* \.\.\. "));
@@ -101,7 +105,7 @@ static UNITTEST_ENDS: LazyLock<[Regex; 2]> = LazyLock::new(|| {
     let outcome = r#"(ok|FAIL|ERROR|skipped ['"].*|expected failure|unexpected success)$"#;
     [pattern(&format!("(?m)^{outcome}")), pattern(&format!("(?m){outcome}"))]
 });
-/// Node's runner has two totals for what counts as skipped here.
+/// Node's runner prints the totals `skipped` and `todo` on two lines. Both count as skipped here, so they are joined.
 static NODE_TODO: LazyLock<Regex> = LazyLock::new(|| pattern(r"\nℹ todo (\d+)"));
 
 fn outcome_of(word: &str) -> Option<Outcome> {
@@ -117,12 +121,14 @@ fn outcome_of(word: &str) -> Option<Outcome> {
     }
 }
 
-/// The counts in a text by their outcome. Each match of `pattern` has a number and a word, in either order.
+/// Returns the counts in a text, indexed by `Outcome`: failed, skipped, passed. A count is `None` if the text does not
+/// mention its outcome. Each match of `pattern` has a number and a word, in either order.
 fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
     let mut counts = [None::<u64>; 3];
     for found in pattern.captures_iter(text) {
         let number = found.get(1).or(found.get(4));
         let word = found.get(2).or(found.get(3));
+        // nextest includes its leaky tests in the passed ones, so do not count them twice.
         let word = word.map(|it| it.as_str()).filter(|it| *it != "leaky");
         if let (Some(number), Some(outcome)) = (number, word.and_then(outcome_of)) {
             let count = counts[outcome as usize].get_or_insert(0);
@@ -137,8 +143,8 @@ fn with_outcomes_after_names(text: &str) -> String {
     let mut between = UNITTEST_START.split(text);
     let mut joined = between.next().unwrap_or_default().to_owned();
     for (start, rest) in UNITTEST_START.captures_iter(text).zip(between) {
-        let own = rest.split_once("\nunittest: ").map_or(rest, |(own, _)| own);
-        let end = UNITTEST_ENDS.iter().find_map(|it| it.captures(own));
+        let before_totals = rest.split_once("\nunittest: ").map_or(rest, |(before, _)| before);
+        let end = UNITTEST_ENDS.iter().find_map(|it| it.captures(before_totals));
         joined.extend([&start[1], " ... ", end.as_ref().map_or("", |it| &it[1]), "\n> ", rest]);
     }
     joined
@@ -188,7 +194,7 @@ impl Format {
                 let group = part(&found, "group").trim_end_matches(&format!(".{name}"));
                 let name = if name.is_empty() { "the module's example" } else { name };
                 let Some(outcome) = outcome_of(part(&found, "outcome")) else { continue };
-                // Node's runner ends a suite with a line like that of a test.
+                // Node's runner ends a suite with a line that looks like a test's result. Skip that line.
                 if suites.remove(cut(name)) {
                     continue;
                 }
@@ -231,7 +237,7 @@ impl<'a> Pending<'a> {
         }
     }
 
-    /// Adds the tests of each outcome that has a count.
+    /// Handles a line of totals. For each outcome that has a count, moves the pending tests into the report.
     fn close(&mut self, counts: [Option<u64>; 3], report: &mut Report) {
         let only_compiled = take(&mut self.only_compiled);
         for outcome in [Failed, Skipped, Passed] {
@@ -242,23 +248,25 @@ impl<'a> Pending<'a> {
                 Passed => count.saturating_sub(only_compiled),
             };
             let named = take(&mut self.tests[outcome as usize]);
-            // Some tools list their failures twice.
-            let most =
+            // Take no more failures than the totals count, because some tools list their failures twice. If the count
+            // is 0, take no test at all. Otherwise take all named tests.
+            let limit =
                 if outcome == Failed || count == 0 { usize::try_from(count).unwrap_or(usize::MAX) } else { usize::MAX };
-            for PendingTest { heading, group, name, suffix } in named.iter().take(most) {
+            for PendingTest { heading, group, name, suffix } in named.iter().take(limit) {
                 report.add(outcome, &format!("{heading} {group}"), &format!("{name}{suffix}"), 1);
             }
             report.add(outcome, "", "", count.saturating_sub(named.len() as u64));
         }
     }
 
-    /// Adds the tests of a package of Go, or of a run of CTest. If that has passed, a test has only printed the failures.
+    /// Like `close`, for totals that give only one outcome for a whole Go package or CTest run. If that outcome is a
+    /// pass, drops the pending failures, because their lines can only be text that some test has printed.
     fn close_package(&mut self, outcome: Outcome, package: &str, report: &mut Report) {
         let tests = take(&mut self.tests);
         let has_unnamed_failure = outcome == Failed && tests[Failed as usize].is_empty();
         report.add(Failed, package, "", u64::from(has_unnamed_failure));
-        for own in [Failed, Skipped, Passed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
-            tests[own as usize].iter().for_each(|it| report.add(own, package, it.name, 1));
+        for test_outcome in [Failed, Skipped, Passed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
+            tests[test_outcome as usize].iter().for_each(|it| report.add(test_outcome, package, it.name, 1));
         }
     }
 }

@@ -1,4 +1,7 @@
 //! Reads the Test Anything Protocol, with the indented subtests of Node's runner.
+//!
+//! A *point* is the line with one test's result, such as `ok 1 - name`. The *plan* is a line such as `1..5`. The point
+//! of a suite comes after the indented points of its subtests.
 
 use std::sync::LazyLock;
 
@@ -19,7 +22,8 @@ struct Point {
     name: String,
 }
 
-/// Lines that only look like test points count for nothing, unless the text also has a plan or a version.
+/// Adds the points in `text` to the report. Does nothing unless the text has a plan or a line `TAP version`, because
+/// other output can look like points by chance.
 pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
     if !text.lines().any(|it| PLAN.is_match(it)) {
         return Ok(());
@@ -40,7 +44,8 @@ pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
         let depth = DEPTH_MAX.min(found[1].len() / 4);
         let name = cut(name.trim());
         let mut is_covered_by_subtests = false;
-        // A point that follows deeper ones is their suite.
+        // If deeper points precede this one, it is their suite, and its name becomes a part of their group. The suite
+        // is recorded as a test of its own only if it has failed although none of its subtests has.
         for inner in points.iter_mut().rev().take_while(|it| it.depth > depth) {
             inner.depth = depth;
             inner.group = cut(&format!("{name:.80} {}", inner.group)).to_owned();

@@ -1,5 +1,8 @@
 //! The list of builds that a party may run: a text file with one SHA-256 per line, in lower-case
-//! hexadecimal and ascending order. The roster pins the SHA-256 of the file.
+//! hexadecimal and ascending order. A *build* is one executable, named by its SHA-256.
+//!
+//! For the sentinel and the actuator, the roster pins the SHA-256 of that file, and acts of the root can add later
+//! lists. For nodes, verifiers and other services, the roster can hold the lists themselves (`BuildsV1`).
 
 use crate::bytes::Digest;
 use crate::ids::Name;
@@ -46,7 +49,8 @@ pub enum Listing {
     Listed,
     /// The build is not in its list.
     Unlisted,
-    /// The roster has only the digest of a list, and that list is not this build alone.
+    /// The roster has only the digest of a list, so it is unknown whether the list contains the build. The digest is
+    /// not that of a list with only this build.
     Unknown,
 }
 
@@ -70,7 +74,7 @@ pub enum BootPolicy {
 }
 
 impl BootPolicy {
-    /// The policy of a kernel. Earlier builds accepted any digest, so an unknown one is [`BootPolicy::Alarm`].
+    /// The policy of a kernel. Earlier builds accepted any digest, so an unknown digest means [`BootPolicy::Alarm`].
     pub fn of(kernel: &SafetyKernelV1) -> BootPolicy {
         if kernel.verified_boot_policy_digest == BootPolicy::Refuse.digest() {
             BootPolicy::Refuse
@@ -87,7 +91,8 @@ impl BootPolicy {
         }
     }
 
-    /// Whether it refuses a build. A missing list allows nothing, so only the root can end the policy.
+    /// Whether this policy refuses a build. `Refuse` also refuses if there is no list. So removing the list does not
+    /// switch the policy off, and only the root can do that.
     pub fn refuses(self, listing: Listing) -> bool {
         self == BootPolicy::Refuse && listing != Listing::Listed
     }
@@ -106,17 +111,19 @@ impl BuildsV1 {
             .all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
     }
 
-    /// Compares the build of a node.
+    /// Looks up a build in the list for nodes.
     pub fn of_node(&self, build: &Digest) -> Listing {
         Listing::of(&self.nodes, build)
     }
 
-    /// Whether the services have a list without this build. Calls `build` only if there is a list, because it hashes a file.
+    /// Whether there is a list for services, and the build is not in it. Calls `build` only if there is a list, because
+    /// that call hashes the executable.
     pub fn lacks_service<'a>(&self, build: impl FnOnce() -> &'a str) -> bool {
         !self.services.is_empty() && !build().parse::<Digest>().is_ok_and(|it| self.services.contains(&it))
     }
 
-    /// Compares the build of a verifier. Without a list here, the digest in its seat counts.
+    /// Looks up a build in the list for verifiers. If there is no such list, uses the digest of a list that the
+    /// verifier's `seat` in the roster pins. That digest can confirm the build only if its list has no other build.
     pub fn of_verifier(&self, seat: &RosterVerifier, build: &Digest) -> Listing {
         if !self.verifiers.is_empty() || seat.builds_digest == any_build() {
             Listing::of(&self.verifiers, build)
@@ -141,7 +148,9 @@ impl AddedPinV1 {
 
 impl RosterV1 {
     /// The next roster, in which sentinel and actuator may also run these builds and policies.
-    /// `None` if an earlier text is not the latest one in this roster, or if a party has too many.
+    /// Each addition has the `earlier` text of a list or policy, and the `later` text that is to be pinned too.
+    /// `None` if the party is unknown, if the earlier text is not the latest that this roster pins, or if the party
+    /// already has the most added pins.
     pub fn with_added_pins(&self, builds: &[AddedPinV1], policies: &[AddedPinV1]) -> Option<RosterV1> {
         let mut next = self.clone();
         next.roster_epoch = self.roster_epoch.next();
@@ -153,6 +162,7 @@ impl RosterV1 {
         for it in policies {
             let party = next.pinned_party_mut(&it.party)?;
             let latest = party.latest_policy();
+            // The root's statement of a replacement can be stored at the end of `added_policies`. Keep it at the end.
             let count = party.later_policies().len();
             let statement = party.added_policies.split_off(count);
             add(&mut party.added_policies, latest, it)?;

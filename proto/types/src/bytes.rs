@@ -166,8 +166,8 @@ impl<C> Encode<C> for Bytes {
 
 impl<'b, C> Decode<'b, C> for Bytes {
     fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
-        // minicbor could also decode a string of indefinite length, piece by piece. Canonical bytes
-        // contain none.
+        // Refuse a CBOR byte string of indefinite length. minicbor could decode it piece by piece, but
+        // the canonical encoding never contains one.
         if d.datatype()? != Type::Bytes {
             return Err(decode::Error::type_mismatch(d.datatype()?));
         }

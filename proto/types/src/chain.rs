@@ -10,11 +10,11 @@
 //!                                └── recovery ──▶ roster 1001 ──▶ …   history 1
 //! ```
 //!
-//! A link is a receipt of a roster event. For `RosterChanged` and `NodeRejoined`, the nodes of the
-//! previous roster have signed the head. For `RootActed`, the root in force has signed the envelope
-//! as its next act, and the nodes that the act names have signed the head. Versions have no gaps,
-//! so an old change or a later one cannot pass for the next. A client with an old roster can
-//! therefore reach the current one without trusting anyone else.
+//! A *link* is the receipt of an event that changes the roster. For `RosterChanged` and `NodeRejoined`, the nodes of
+//! the previous roster have signed the head. For `RootActed`, the root in force has signed the envelope as its next
+//! act, and the nodes that the act names have signed the head. Within one history, versions have no gaps, so neither an
+//! old change nor a later one can pose as the next change. A client with an old roster can therefore reach the current
+//! one without trusting anyone else.
 //!
 //! Only an act that names a recovery leads to a new history of the journal. From then on heads of
 //! the earlier history are refused, so its nodes can prove nothing more.
@@ -126,8 +126,8 @@ impl TrustedRoster {
     }
 
     /// Returns the next roster if `link` proves it. `required_signers` must have signed the link's
-    /// head. They are those of this roster for a change, and those of the next roster for an act of
-    /// the root.
+    /// head. For an ordinary change, the signers come from this roster. For an act of the root, they
+    /// come from the next roster.
     ///
     /// # Errors
     /// [`BadLink`] if the link does not prove the next roster.
@@ -158,7 +158,7 @@ impl TrustedRoster {
         }
     }
 
-    /// The journal's name after an act of the root.
+    /// Returns the journal's name (its origin) after an act of the root. Only a recovery changes it.
     fn origin_after(&self, act: &RootActV1) -> Result<Origin, BadLink> {
         let Some(recovery) = &act.recovery_optional else {
             return Ok(self.origin);
@@ -169,6 +169,7 @@ impl TrustedRoster {
             return Err(BadLink::NotALaterHistory { trusted, found });
         }
         let next = self.origin.under(&act.kernel, found);
+        // A recovery may lead from the class "one server" to separate servers, but never back.
         if !self.origin.stage.leads_to(next.stage) {
             return Err(BadLink::NotTheNextAct);
         }

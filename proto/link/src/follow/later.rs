@@ -4,9 +4,13 @@
 //!   roster in force ──link──▶ next roster ──link──▶ … until the receipt meets the policy of one
 //! ```
 //!
-//! Nodes issue a receipt for their present head only. A reader with an empty disk, or one that was away, is still at an
-//! earlier roster, whose nodes and witnesses may have been replaced since. It will trust each later roster once it has
-//! read that far, so it may trust that roster's receipts now, for the leaves up to the next change of the roster.
+//! The reader of the journal calls this module if a receipt does not meet its own trust policy. A *link* is the receipt
+//! of one change of the roster.
+//!
+//! Nodes issue a receipt for their present head only. A reader with an empty disk, or one that was offline, is still at
+//! an earlier roster, whose nodes and witnesses may have been replaced since. The reader will trust each later roster
+//! once it has read that far. So it may already accept that roster's receipts, but only for the leaves up to the next
+//! change of the roster that it has not applied.
 
 use redlatch_types::Canonical;
 use redlatch_types::chain::{TrustedRoster, replaces_parties};
@@ -30,23 +34,26 @@ pub(super) async fn prove(trust: &Trust, nodes: &Nodes, receipt: &Receipt) -> Op
         let next = trusted.roster().roster_epoch.next();
         let link = nodes.roster_link(next, CALL_DEADLINE).await.ok()?;
         let link = Receipt::parse(link.as_bytes()).ok()?;
-        // The reader has passed this change without applying it. A node may have hidden it, so it must read again.
+        // This change precedes the leaf, so the reader has passed it without applying it. A node may have hidden the
+        // change, so the reader must read the journal again.
         if link.proof.index < receipt.proof.index {
             return None;
         }
-        // A configured policy may be that of a later roster, and may demand more than the usual thresholds. It then
-        // judges everything that its keys sign, except an act of the root.
+        // The reader's configured policy may belong to a later roster, and may demand more signatures than usual. So a
+        // link that the keys of this policy sign must also meet the policy, unless the link is an act of the root.
         if own_policy.has_keys_of(trusted.roster()) {
             has_reached_own_policy = true;
             if !matches!(Event::from_canonical(&link.leaf), Ok(Event::RootActed(..))) {
                 trust.prove(&link).ok()?;
             }
         }
+        // New witnesses cannot cosign the act that lets them in, so the nodes alone prove a replacement of parties.
         let signers = if replaces_parties(&link) { RequiredSigners::Nodes } else { RequiredSigners::Quorum };
         trusted = trusted.follow(&link, signers).ok()?;
         if *trusted.policy().origin() != origin {
             return None;
         }
+        // Accept the receipt only under a roster that comes after the roster of the reader's own policy.
         if has_reached_own_policy
             && !own_policy.has_keys_of(trusted.roster())
             && let Ok(proven) = ProvenEvent::of(receipt, trusted.policy())

@@ -1,12 +1,18 @@
-//! Leads a reader to an act of the root that replaces parties, if earlier changes wait for lost witnesses.
+//! Lets a reader of the journal reach an act of the root that replaces parties, although earlier changes lack a proof.
+//!
+//! A reader applies changes of the governance in order, and most changes need the signatures of witnesses. If those
+//! witnesses are lost, an unproven change *blocks* the act that replaces them. But the act names a *kept head*: the
+//! length and hash of the journal that the root keeps. So the root's signature proves all leaves up to that head.
+//! A *search* fetches those leaves, and applies their changes.
 //!
 //! ```text
 //!   the act is blocked, or this host was installed with it ─▶ fetch the act ─▶ hash the leaves up to its kept head
 //!        ─▶ apply their changes ─▶ the ordinary reading proves the rest, and the act itself
 //! ```
 //!
-//! A node can invent an act, and leaves without end. So a search reads in short rounds beside the ordinary reading. It
-//! has a limited number of rounds, and the next search gets twice as many, with another node.
+//! A dishonest node can invent an act, and then send an endless stream of leaves. So a search reads in short *rounds*,
+//! one before each ordinary read, and has a limited number of rounds. If it uses them up, the next search gets twice as
+//! many. Each search asks another node first.
 
 use std::time::Duration;
 
@@ -22,7 +28,7 @@ use crate::nodes::{CallError, Nodes};
 
 /// Longest time that one round takes.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
-/// The rounds of the first search.
+/// How many rounds the first search gets.
 const ROUNDS_MIN: u32 = 16;
 /// Shortest time between the beginnings of two searches.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
@@ -30,14 +36,15 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 /// The searches of one reader.
 #[derive(Default)]
 pub(super) struct ReplacementSearch {
-    /// Whether the reader has seen such an act behind a deferred change.
+    /// Whether the reader has seen an act that replaces parties, and that waits for an earlier deferred change.
     pub(super) is_act_blocked: bool,
     current: Option<Box<Search>>,
     last_begun: Option<Monotonic>,
+    /// How many searches have begun.
     begun: usize,
     /// How many searches have used up their rounds.
     expired: u32,
-    /// The roster of the last act whose kept leaves are applied.
+    /// The roster epoch of the last act for which a search has succeeded.
     finished: Option<RosterEpoch>,
 }
 
@@ -58,7 +65,7 @@ impl Follower {
             None if self.needs_search() => self.begin_search().await,
             current => current,
         };
-        // The result must not undo a change that the reader has applied meanwhile.
+        // Drop the search if the reader has applied a change since it began. Its result could undo that change.
         let Some(mut search) = search.filter(|it| it.known == *self.trust.in_force()) else {
             return;
         };
@@ -79,6 +86,8 @@ impl Follower {
         self.replacement.current.is_some() || self.needs_search()
     }
 
+    /// Whether a new search is due. The reader needs one if an act is blocked, or if this host already knows a later
+    /// roster that comes from a replacement which the reader has not reached.
     fn needs_search(&self) -> bool {
         let own_epoch = self.trust.in_force().roster.roster_epoch;
         let later_roster = self.dialer.directory().roster().filter(|it| it.roster_epoch > own_epoch);
@@ -87,9 +96,11 @@ impl Follower {
             && self.replacement.last_begun.is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL)
     }
 
+    /// Begins a search. `None` if no act is found in time, or if an earlier search has already succeeded for that act.
     async fn begin_search(&mut self) -> Option<Box<Search>> {
         let state = &mut self.replacement;
         let nodes = self.nodes.with_own_preference();
+        // Ask another node first in each search.
         for _ in 0..state.begun % nodes.members().count().max(1) {
             nodes.prefer_next_node();
         }
@@ -116,7 +127,9 @@ impl Follower {
     }
 }
 
-/// The last act of this history that replaces parties after `known`. It is unproven.
+/// Finds the last act after the roster of `known` that replaces parties, and prepares the check of its kept leaves.
+/// The act is unproven. `None` if there is no such act, if a link is malformed, or if a recovery has ended this
+/// history.
 async fn latest_act(nodes: &Nodes, known: &InForceV1) -> Option<VouchedLeaves> {
     let mut latest = None;
     let mut epoch = known.roster.roster_epoch.next();
@@ -131,12 +144,14 @@ async fn latest_act(nodes: &Nodes, known: &InForceV1) -> Option<VouchedLeaves> {
     latest
 }
 
+/// Reads on from the search's position up to the kept head. Returns the governance that the kept leaves lead to.
 async fn read_leaves(search: &mut Search, policy: &Policy) -> Result<InForceV1, CallError> {
     let Search { nodes, leaves, has_passed_policy, .. } = search;
     let unavailable = |text: &str| CallError::Unavailable(text.to_owned());
-    let mut shown = nodes.journal(leaves.size(), false, CALL_DEADLINE).await?;
+    let follow = false;
+    let mut stream = nodes.journal(leaves.size(), follow, CALL_DEADLINE).await?;
     loop {
-        let leaf = shown.message().await.map_err(|status| unavailable(status.message()))?;
+        let leaf = stream.message().await.map_err(|status| unavailable(status.message()))?;
         let leaf = leaf.ok_or_else(|| unavailable("the node has too few leaves"))?;
         let proven = leaves.take(&leaf.leaf).map_err(|fault| misbehaved(fault.to_string()))?;
         *has_passed_policy = *has_passed_policy || policy.has_keys_of(leaves.roster());

@@ -7,14 +7,15 @@
 //! ```
 //!
 //! A change counts only if it is proven under the previous roster. The only exception is an act of the offline root
-//! key, which may replace lost nodes. It needs the signature of the root in force, and a receipt of the nodes that it
-//! names.
+//! key, which may replace lost nodes. Such an act needs the signature of the root in force, and a receipt from the
+//! nodes of the roster in the act.
 //!
-//! If the configured policy does not have the keys of the genesis, the operator already trusts a later roster. That
-//! policy is used until the follower has reached its roster.
+//! If the configured policy does not have the keys of the genesis, the operator already trusts a later roster. The
+//! policy is then *ahead*, and the follower keeps using it until the follower has reached that roster.
 //!
-//! A recovery begins a new history of the journal. Only a follower that has compared all leaves before it enters the
-//! new history ([`Trust::in_history`]). Until then the policy refuses its heads.
+//! A recovery begins a new history of the journal. A follower enters the new history ([`Trust::in_history`]) only after
+//! it has compared all earlier leaves with the act of the recovery. Until then, the policy refuses the heads of the new
+//! history.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
@@ -35,7 +36,7 @@ pub struct TrustV1 {
     /// Whether the configured policy belongs to a later roster than `in_force`.
     #[n(1)]
     pub is_ahead: bool,
-    /// How the present history of the journal began. `None` in the first one.
+    /// How the present history of the journal began. `None` in the first history.
     #[n(2)]
     pub history_start: Option<HistoryStartV1>,
 }
@@ -80,12 +81,13 @@ impl Trust {
             history_start: None,
         });
         let origin = configured.origin().under(&stored.in_force.kernel, stored.history());
+        // A policy of an earlier history cannot belong to a later roster.
         if configured.origin().history < origin.history {
             stored.is_ahead = false;
         }
         let roster = &stored.in_force.roster;
-        // The configured policy may demand more than a majority. It is outdated once another roster is in force, or
-        // another history.
+        // Keep the configured policy if possible, because it may demand more than a majority. It is outdated once
+        // another roster or another history is in force.
         let is_current = configured.has_keys_of(roster) && *configured.origin() == origin;
         let policy = if stored.is_ahead || is_current { configured } else { configured.for_roster(&origin, roster)? };
         Ok(Trust { stored, policy, genesis: genesis_in_force })
@@ -111,17 +113,19 @@ impl Trust {
         self.stored.history()
     }
 
-    /// How that history began. `None` in the first one.
+    /// How that history began. `None` in the first history.
     pub fn history_start(&self) -> Option<&HistoryStartV1> {
         self.stored.history_start.as_ref()
     }
 
-    /// No leaf yet, to compare the journal from its first leaf on and find a later history.
+    /// Returns an empty collection of leaves. The search for a later history adds the whole journal to it, from the
+    /// first leaf on.
     pub(super) fn kept_leaves(&self) -> KeptLeaves {
         KeptLeaves::new(self.genesis.clone(), self.in_force())
     }
 
-    /// The trust in a later history. It counts only if it proves the act that begins this history.
+    /// Returns the trust for a later history. The caller may use the result only if the result proves the act that
+    /// begins this history.
     ///
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the roster of the act.
@@ -174,8 +178,8 @@ impl Trust {
         Ok(applied)
     }
 
-    /// Takes the governance that the root's signature proves. A configured later policy stays, unless the reader
-    /// has passed its roster on the way.
+    /// Replaces the governance with `next`, which the root's signature proves. A configured policy that is ahead stays
+    /// in use, unless `has_passed_policy` says that the leaves up to `next` have already reached the policy's roster.
     pub(super) fn take_vouched(&mut self, next: InForceV1, has_passed_policy: bool) -> Result<(), PolicyError> {
         let is_ahead = self.stored.is_ahead && !has_passed_policy;
         if !is_ahead && !self.policy.has_keys_of(&next.roster) {

@@ -1,4 +1,4 @@
-//! The settings of a model.
+//! The section of a verifier's or reviewer's configuration that says which language model to ask, and how to reach it.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use redlatch_base::transport::{ExternalConnector, HttpService};
 /// A setting that cannot be used.
 #[derive(Debug)]
 pub struct BadSetting {
-    /// Its key, without the section.
+    /// The configuration key, without the name of its section.
     pub key: &'static str,
     /// The problem.
     pub what: String,
@@ -25,9 +25,9 @@ impl BadSetting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Api {
-    /// Chat completions, which many providers and local servers speak.
+    /// OpenAI's Chat Completions API, which many other providers and local servers also offer.
     OpenAi,
-    /// Messages.
+    /// Anthropic's Messages API.
     Anthropic,
 }
 
@@ -78,13 +78,13 @@ impl ModelConfig {
     /// The host that gets the questions. `None` if the URL is invalid.
     pub fn host(&self) -> Option<String> {
         match self.url.parse::<http::Uri>().ok()?.host()? {
-            // The name of a mission's place cannot have brackets.
+            // A mission lists the hosts that it may use, and a name in that list cannot contain brackets.
             "[::1]" => Some("localhost".to_owned()),
             host => Some(host.to_ascii_lowercase()),
         }
     }
 
-    /// The service at the URL.
+    /// Creates the HTTP client for the URL, with the configured authority and proxy.
     pub fn service(&self) -> Result<HttpService, BadSetting> {
         let bad_url = |fault| BadSetting::new("url", fault);
         if self.url.starts_with("http:") {

@@ -1,5 +1,7 @@
 //! Schedules the attempts of one call: which node is asked next, and when.
 //!
+//! An *attempt* is one request to one node. It is *open* until the node answers or the request fails.
+//!
 //! ```text
 //!   preferred node ─┬─ an answer                                          ─▶ the call ends
 //!                   ├─ it is not the leader ── at once ─▶ the leader that it names
@@ -11,8 +13,8 @@
 //! So a node that hangs delays a call by no more than [`HEDGE_DELAY`]. A node is not asked a second time while its
 //! first attempt is open.
 //!
-//! While the nodes elect a leader, they still name the previous one. So a node that has just failed is asked again only
-//! after a pause.
+//! During an election, the nodes still name the previous leader. So if an attempt on a node has just failed, that node
+//! is asked again only after a pause, even if another node names it as the leader.
 
 use std::future::Future;
 use std::time::Duration;
@@ -30,7 +32,7 @@ const HEDGE_DELAY: Duration = Duration::from_millis(300);
 /// First pause after a failure. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(400);
-/// Longest pause while this process looks for the leader. So it finds a new leader at most this much later.
+/// Longest pause while this process looks for the leader. It limits how late the process finds a new leader.
 const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Why an attempt failed, as far as it decides which node is asked next, and when.
@@ -60,9 +62,9 @@ struct Schedule {
     asked: Vec<bool>,
     /// For each node, whether an attempt has failed since the last pause.
     failed: Vec<bool>,
-    /// The next node in turn.
+    /// The next node *in turn*, that is, in round-robin order.
     next: usize,
-    /// A node that another one has named as the leader. It is asked before the next one in turn.
+    /// The node that another node has named as the leader. It is asked before the next node in turn.
     leader: Option<usize>,
     /// When to ask the next node.
     due: Monotonic,
@@ -70,7 +72,7 @@ struct Schedule {
     pause: Duration,
     /// Whether only one attempt may be open at a time.
     one_at_a_time: bool,
-    /// How long the first node may delay its answer before its silence counts.
+    /// Extra time for the first node's answer, on top of `HEDGE_DELAY`, before the next node is asked as well.
     first_wait: Duration,
 }
 
@@ -91,11 +93,12 @@ impl Schedule {
     /// Returns how long to wait before the next attempt. `None` if an open attempt must end first.
     fn wait(&self, now: Monotonic) -> Option<Duration> {
         let is_asked = |asked: &bool| *asked;
-        let full = if self.one_at_a_time { self.asked.iter().any(is_asked) } else { self.asked.iter().all(is_asked) };
-        (!full).then(|| self.due.since(now))
+        let is_full =
+            if self.one_at_a_time { self.asked.iter().any(is_asked) } else { self.asked.iter().all(is_asked) };
+        (!is_full).then(|| self.due.since(now))
     }
 
-    /// Chooses the node to ask now.
+    /// Chooses the node to ask now, and marks its attempt as open. `None` if every node already has an open attempt.
     fn start(&mut self, now: Monotonic) -> Option<usize> {
         let leader = self.leader.take().filter(|leader| !self.asked[*leader]);
         let node = match leader {
@@ -113,16 +116,18 @@ impl Schedule {
         Some(node)
     }
 
-    /// Records that an attempt has ended without an answer. The node may have named the leader.
+    /// Records that an attempt has ended without an answer, and sets the time of the next attempt. `leader` is the node
+    /// that the failed node has named as the leader, if any.
     fn failed(&mut self, node: usize, failure: RetryCause, leader: Option<usize>, now: Monotonic) {
         self.asked[node] = false;
         self.failed[node] = true;
-        let is_new = |other: &usize| !self.asked[*other] && !self.failed[*other];
-        // A failure that names no leader does not replace a leader that was named and not asked yet.
-        self.leader = leader.filter(is_new).or(self.leader.filter(is_new));
-        // After a named leader that is gone, the next node in turn would name the same one.
+        let is_untried = |other: &usize| !self.asked[*other] && !self.failed[*other];
+        // If this failure names no untried leader, keep a leader that was named earlier and is still untried.
+        self.leader = leader.filter(is_untried).or(self.leader.filter(is_untried));
+        // Skip an unreachable node without a pause, but only if it was asked in turn. If it was asked because it was
+        // named as the leader, the next node in turn would only name the same leader again.
         let was_in_turn = self.next == (node + 1) % self.asked.len();
-        let skips_node = failure == RetryCause::Unreachable && was_in_turn && is_new(&self.next);
+        let skips_node = failure == RetryCause::Unreachable && was_in_turn && is_untried(&self.next);
         if self.leader.is_some() || skips_node {
             self.due = now;
             return;
@@ -142,7 +147,7 @@ pub(super) struct Attempts<F> {
     schedule: Schedule,
     trust: CertificateVerdicts,
     open: FuturesUnordered<F>,
-    /// How the last attempt failed, unless it was answered.
+    /// Why the last attempt failed. It has no meaning if that attempt got an answer.
     failure: RetryCause,
     until: Monotonic,
 }
@@ -172,13 +177,14 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
         self
     }
 
-    /// Returns the next attempt that has ended, with the node's index. `None` at the deadline. `start` asks a node.
+    /// Waits until an attempt ends, and returns the node's index with the outcome. `None` at the deadline. Meanwhile,
+    /// calls `start` with the index of a node whenever another attempt is due.
     pub(super) async fn next(&mut self, start: impl Fn(usize) -> F) -> Option<(usize, AttemptOutcome<T>)> {
         loop {
-            let left = self.left();
-            let due = self.schedule.wait(Monotonic::now());
-            let due = due.filter(|due| *due < left);
-            let wait = due.unwrap_or(left);
+            let time_left = self.left();
+            let due_in = self.schedule.wait(Monotonic::now());
+            let due_in = due_in.filter(|due_in| *due_in < time_left);
+            let wait = due_in.unwrap_or(time_left);
             let ended = if self.open.is_empty() {
                 if !wait.is_zero() {
                     world::sleep(wait).await;
@@ -192,13 +198,14 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
                 self.failure = RetryCause::of(&outcome);
                 return Some((node, outcome));
             }
-            // Without `due`, the wait was for the deadline.
-            let node = due.and_then(|_| self.schedule.start(Monotonic::now()))?;
+            // If no attempt was due, the wait has lasted until the deadline, so return `None`.
+            let node = due_in.and_then(|_| self.schedule.start(Monotonic::now()))?;
             self.open.push(start(node));
         }
     }
 
-    /// Continues after the attempt that [`Attempts::next`] has returned last. The node may have named the leader.
+    /// Records that the attempt that [`Attempts::next`] has returned last has failed, and schedules the next attempt.
+    /// `leader` is the node that the failed node has named as the leader, if any.
     pub(super) fn failed(&mut self, node: usize, leader: Option<usize>) {
         let now = Monotonic::now();
         self.schedule.failed(node, self.failure, leader, now);
@@ -220,8 +227,8 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
         self.until.since(Monotonic::now())
     }
 
-    /// Returns a reason if certificates make further attempts pointless. While an attempt is open there is none: that
-    /// node has accepted this process, or may still do so.
+    /// Returns a reason if certificates make further attempts pointless. Returns `None` while an attempt is open,
+    /// because that attempt's node has accepted this process, or may still do so.
     pub(super) fn not_trusted(&self) -> Option<NotTrusted> {
         let verdict = self.trust.verdict(self.left().is_zero());
         verdict.filter(|_| !self.has_pending())

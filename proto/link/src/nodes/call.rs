@@ -14,7 +14,7 @@ use super::CallError;
 pub(super) enum AttemptOutcome<T> {
     /// The node answered.
     Answer(T),
-    /// The node is not the leader. It may name the leader, and gives a text. Nothing happened.
+    /// The node is not the leader. Holds the leader's name, if the node knows it, and the message. Nothing happened.
     NotLeader(Option<String>, String),
     /// The node's service answered with this status and text.
     ServiceStatus(NoAnswer, String),
@@ -37,7 +37,8 @@ impl<T> AttemptOutcome<T> {
         }
     }
 
-    /// Returns the answer to a request that changes nothing. A broken connection then counts like an unreachable node.
+    /// Returns the answer to a request that changes nothing. For such a request, an unknown outcome does not matter.
+    /// So a broken connection or an indeterminate status becomes the error *unavailable*.
     pub(super) fn read(self) -> Result<T, CallError> {
         match self {
             AttemptOutcome::Answer(answer) => Ok(answer),

@@ -1,4 +1,4 @@
-//! Reads the named checks of a commit, and gets work for a runner.
+//! Calls to the nodes about checks: the results for a commit, the evidence for an action, and the next job of a runner.
 
 use std::time::Duration;
 
@@ -26,7 +26,8 @@ impl Nodes {
         Ok(self.ask(request, time_left, ask).await?.1)
     }
 
-    /// Tells the leader what a runner does, and returns its next job, unproven.
+    /// Tells the leader what a runner is doing, and returns the runner's next job, unproven. If the runner is idle, the
+    /// leader may delay its answer until it has a job.
     pub async fn work(&self, request: v1::WorkRequest, time_left: Duration) -> Result<v1::WorkResponse, CallError> {
         let is_idle = request.running.is_empty() && request.skipped.is_empty() && request.announcement.is_none();
         let wait = idle_wait(is_idle, time_left);

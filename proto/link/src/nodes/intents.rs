@@ -1,4 +1,4 @@
-//! Reads the intents that are not over.
+//! Calls to the nodes that list the unfinished intents, or find the earlier intent that a guarded call would repeat.
 
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use super::{CallError, Client, Nodes};
 use redlatch_base::world::Monotonic;
 
 impl Nodes {
-    /// Returns the first page of the intents that are not over, the latest first, unproven. The node that answers may be behind.
+    /// Returns the first page of the unfinished intents, the latest first, unproven. The node that answers may be
+    /// behind.
     pub async fn intents(&self, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {
         self.intents_after(Vec::new(), time_left).await
     }
 
-    /// Returns all pages of [`Nodes::intents`], and the length of the last page. If that page is full, a node of an
-    /// earlier build has cut the list.
+    /// Returns the intents of all pages of [`Nodes::intents`], and the length of the last page. A node of an earlier
+    /// build sends only one page. So a full last page tells the caller that the list may be incomplete.
     pub async fn all_intents(&self, time_left: Duration) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
         let started = Monotonic::now();
         let mut all = Vec::new();
@@ -33,7 +34,8 @@ impl Nodes {
         }
     }
 
-    /// Returns the intent that a call would repeat, unproven. It may be open, unknown or done.
+    /// Returns the earlier intent that this guarded call would repeat, unproven. That intent may still be open, have an
+    /// unknown outcome, or be done.
     pub async fn earlier_call(
         &self,
         call: &CallPayload,

@@ -11,11 +11,11 @@ impl Nodes {
     /// Returns the live missions, or only the one with this number, unproven. The node first catches up with the leader.
     pub async fn missions(
         &self,
-        one: Option<MissionNumber>,
+        number: Option<MissionNumber>,
         time_left: Duration,
     ) -> Result<v1::MissionsResponse, CallError> {
         let ask = async |client: &mut Client, it| client.missions(it).await;
-        let request = v1::MissionsRequest { mission: one.map(|it| it.0) };
+        let request = v1::MissionsRequest { mission: number.map(|it| it.0) };
         Ok(self.ask(request, time_left, ask).await?.1)
     }
 }

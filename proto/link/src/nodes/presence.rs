@@ -1,4 +1,5 @@
-//! Tells the nodes that an agent is present or how a service is, and asks who is present.
+//! Tells the nodes that an agent is connected, or sends them a service's report on its own state. Also asks the nodes
+//! who is connected (*present*).
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::{Nodes, call};
 use redlatch_base::world::Monotonic;
 
 impl Nodes {
-    /// Sends the caller's report to every node, so that a new leader has it at once. Ignores nodes that do not take it.
+    /// Sends the caller's report to every node, so that a new leader has it at once. Ignores all failures.
     pub async fn send_report(&self, report: v1::PartyReport, deadline: Duration) {
         let request = &v1::PresenceRequest { report: Some(report), ..v1::PresenceRequest::default() };
         let calls = self.members().map(|member| async move {
@@ -19,7 +20,8 @@ impl Nodes {
         join_all(calls).await;
     }
 
-    /// Sends `own` to every node. Returns the whole lists of the nodes that answer, unproven.
+    /// Asks every node who is present, and announces the caller's `own` connection, if given. Returns one response for
+    /// each node that has sent all pages of its list in time, with the pages joined, unproven.
     pub async fn presence(&self, own: Option<v1::Connection>, deadline: Duration) -> Vec<v1::PresenceResponse> {
         let own = &own;
         let started = Monotonic::now();

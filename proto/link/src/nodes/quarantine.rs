@@ -15,7 +15,8 @@ pub(super) fn client(link: &Link) -> QuarantineClient {
 }
 
 impl Nodes {
-    /// Like [`Nodes::shown`], and whether the node says that it is in quarantine. The error then has its reason.
+    /// Like [`Nodes::shown`], but also returns whether the node says that it is in quarantine. In that case, the result
+    /// is an error that contains the reason for the quarantine.
     pub async fn shown_or_quarantined(
         &self,
         node: &str,
@@ -36,7 +37,7 @@ impl Nodes {
         (outcome.read(), is_quarantined)
     }
 
-    /// Lets a node in quarantine rejoin as a learner. Only operators may.
+    /// Lets a node in quarantine rejoin as a learner. Only operators may call this.
     pub async fn end_quarantine(&self, node: &str, deadline: Duration) -> Result<(), CallError> {
         let mut client = self.peer(node)?.quarantine.clone();
         call(deadline, v1::EndQuarantineRequest {}, async |it| client.end(it).await).await.read().map(drop)

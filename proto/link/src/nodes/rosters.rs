@@ -5,9 +5,10 @@
 //!        └─ waits for the first answer, and 250 ms for the others: one node may be behind, or hide a change
 //! ```
 //!
-//! A *link* is the receipt of one change. It proves the next version by signatures of the previous one. So it does not
-//! matter which node sends it, and this module also asks nodes that are in no roster known here. It even asks a
-//! node with an unknown key, because the root may have replaced every node. Such an answer counts only with a valid link.
+//! A *link* is the receipt of one change of the roster. It proves the next version by signatures of the previous
+//! roster, so it does not matter which node sends the link. Therefore this module also asks nodes that are in no roster
+//! that this process knows. It even asks a node with an unknown key, because the root may have replaced every node. The
+//! answer of such a node counts only if it contains a valid new link.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +34,7 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
 const LINKS_MAX: usize = 4_096;
 
 impl Nodes {
-    /// Returns the receipt of the change that led to this version of the roster, under the previous roster.
+    /// Returns the receipt of the change that led to this version of the roster. The previous roster has signed it.
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::NotYet`] if the asked node has no proven receipt of it.
@@ -55,7 +56,7 @@ pub enum RosterChainError {
     /// No node answered.
     #[error(transparent)]
     Silent(#[from] CallError),
-    /// There are two histories. Neither can be trusted.
+    /// Two links contradict each other, so there are two histories. Neither history can be trusted.
     #[error("{node}: {what}")]
     Forked {
         /// The node that sent the second history.
@@ -112,7 +113,7 @@ pub async fn follow(
 }
 
 impl Nodes {
-    /// Like [`follow`], but opens a second connection to a node only if its usual one fails.
+    /// Like [`follow`], but opens a second connection to a node only if this client's own connection fails.
     ///
     /// # Errors
     /// As [`follow`].
@@ -127,6 +128,8 @@ impl Nodes {
     }
 }
 
+/// Asks all nodes at once for their links, and adds the valid links to the chain. For a node in `peers`, tries the
+/// existing connection first.
 async fn follow_over(
     peers: &[Peer],
     dialer: &Dialer,
@@ -164,10 +167,11 @@ async fn follow_over(
             }
             Err(error) => {
                 if matches!(error, CallError::NotTrusted(NotTrusted::TheirCertificate { .. })) {
-                    let link = dialer.unverified_line(&addresses[name], &identity_of(dialer, name)?)?;
-                    // A node with a known key must have time to answer too.
-                    let left = wait.saturating_sub(started.elapsed()) / 2;
-                    let links = fetch_links(client(&link), after, left).await.unwrap_or_default();
+                    // The root may have replaced this node. Ask it again without checking its key.
+                    let connection = dialer.unverified_line(&addresses[name], &identity_of(dialer, name)?)?;
+                    // Use only half of the remaining time, so that nodes with known keys can still answer.
+                    let timeout = wait.saturating_sub(started.elapsed()) / 2;
+                    let links = fetch_links(client(&connection), after, timeout).await.unwrap_or_default();
                     let steps = links.iter().map_while(|it| roster_chain.add_link_among(it, &links).ok());
                     summary.taken += steps.filter(|it| *it == Step::Next).count();
                 }
@@ -187,7 +191,8 @@ fn identity_of(dialer: &Dialer, node: &str) -> Result<PeerIdentity, TransportErr
         .map_err(|_| TransportError::NotAnAddress(node.to_owned()))
 }
 
-/// The configured and the admitted addresses, without those of removed nodes. Every call would wait for them.
+/// Returns the configured and the admitted addresses. Leaves out removed nodes, because every call would wait for them.
+/// If that leaves no address, returns all addresses.
 fn current_addresses(
     dialer: &Dialer,
     configured: &BTreeMap<String, String>,
@@ -223,8 +228,8 @@ fn add_links(
     Ok(())
 }
 
-/// Fetches all links of one node, page by page. Each page begins after the last version of the previous one, because a
-/// recovery leaves out versions.
+/// Fetches all links of one node, page by page. Each page begins after the last version in the previous page, and not
+/// after a count of links, because a recovery skips version numbers.
 async fn fetch_links(client: Client, after: RosterEpoch, deadline: Duration) -> Result<Vec<Receipt>, CallError> {
     let mut links: Vec<Receipt> = Vec::new();
     let mut after = after;
@@ -245,6 +250,7 @@ async fn fetch_links(client: Client, after: RosterEpoch, deadline: Duration) -> 
             );
         }
         let last = links.last().and_then(roster_epoch_of);
+        // Stop if the page has not led to a later version.
         let Some(last) = last.filter(|it| *it > after) else {
             break;
         };

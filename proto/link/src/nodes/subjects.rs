@@ -1,4 +1,4 @@
-//! Reads the subjects in force from one node.
+//! Calls to the nodes that read the subjects and rules in force, the work of a git gate, and the landing queue.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use super::waiting::{idle_wait, with_wait};
 use super::{ATTEMPT_TIMEOUT, CallError, Nodes, misbehaved};
 
 impl Nodes {
-    /// Returns every subject of the journal, also revoked ones, as one node shows them after a read point. The answer
-    /// is unproven: the node may lie.
+    /// Returns every subject of the journal, also revoked ones, as one node reports them. The node first catches up
+    /// with the leader. The answer is unproven: the node may lie.
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::Misbehaved`] for bytes that are not a subject.
@@ -41,7 +41,8 @@ impl Nodes {
 
     /// Returns the open landing requests, as the leader has them, unproven.
     pub async fn queue(&self, request: v1::QueueRequest, time_left: Duration) -> Result<v1::QueueResponse, CallError> {
-        // The version is the digest of the entries. A gate with an empty queue has no step to repeat.
+        // The version of a queue is the digest of its entries, so the digest of no bytes means an empty queue. Only
+        // then may the leader delay its answer to a git gate, because the gate has no step that it must retry.
         let is_idle = request.is_carrying && request.known_version == Digest::of(&[]).0;
         let wait = idle_wait(is_idle, time_left);
         let ask = async |client: &mut super::Client, it| client.queue(with_wait(it)).await;

@@ -36,7 +36,7 @@ impl Nodes {
         if *retry == Retry::Never {
             attempts = attempts.one_at_a_time();
         }
-        // Why an attempt may have succeeded although no node confirmed it.
+        // Set once an attempt has ended with an unknown outcome, so the command may have succeeded. Holds the reason.
         let mut uncertain: Option<String> = None;
         let mut last_failure = NO_ANSWER_IN_TIME.to_owned();
         while let Some((at, outcome)) = attempts.next(start).await {
@@ -51,7 +51,8 @@ impl Nodes {
                     if *retry == Retry::Never {
                         return Err(CallError::Indeterminate(text));
                     }
-                    // An open attempt has sent the same bytes, so its answer counts as well.
+                    // Look up the outcome only if no attempt is open. An open attempt has sent the same bytes, so its
+                    // answer will tell the outcome too.
                     if !attempts.has_pending()
                         && let Some(first) = self.first_outcome(retry, attempts.left()).await
                     {
@@ -77,17 +78,18 @@ impl Nodes {
             attempts.failed(at, leader);
         }
         match uncertain.or(unanswered(&attempts)) {
-            Some(first) => Err(CallError::Indeterminate(first)),
+            Some(reason) => Err(CallError::Indeterminate(reason)),
             None => Err(timeout_error(&attempts, CallError::Unavailable(last_failure))),
         }
     }
 
-    /// Returns the first outcome of a command, if a node knows it.
-    async fn first_outcome(&self, retry: &Retry, left: Duration) -> Option<Result<Submitted, CallError>> {
+    /// Asks for the outcome that the journal remembers for the command. `None` unless `retry` has the command's key,
+    /// and a node returns an outcome in time.
+    async fn first_outcome(&self, retry: &Retry, time_left: Duration) -> Option<Result<Submitted, CallError>> {
         let Retry::ByKey(subject, event) = retry else {
             return None;
         };
-        let found = self.outcome(subject, event, left.min(ATTEMPT_TIMEOUT)).await;
+        let found = self.outcome(subject, event, time_left.min(ATTEMPT_TIMEOUT)).await;
         found.ok().flatten().map(|reply| Ok(Submitted { reply, entry: None, leaves: 0..0, receipt: None }))
     }
 }
@@ -105,7 +107,7 @@ fn submitted(peer: &Peer, answer: v1::SubmitResponse) -> Result<Submitted, CallE
 /// Converts a service's status into an error. After an unknown outcome, no error may say that nothing happened.
 fn error(kind: NoAnswer, text: String, uncertain: Option<String>) -> CallError {
     match uncertain {
-        Some(first) => CallError::Indeterminate(first),
+        Some(reason) => CallError::Indeterminate(reason),
         None => call::error(kind, text),
     }
 }

@@ -11,6 +11,7 @@ pub(super) struct CertificateVerdicts {
     unasked: usize,
     /// Whether this process has reached a node's service.
     accepted: bool,
+    /// Why a certificate was rejected, in the first attempt that has failed in this way.
     rejection: Option<NotTrusted>,
 }
 
@@ -30,8 +31,8 @@ impl CertificateVerdicts {
         }
     }
 
-    /// Returns the reason to end the call. There is one only after every node was asked, or once the call's time
-    /// `is_over`.
+    /// Returns the reason to end the call, if a certificate was rejected and no attempt has reached a node's service.
+    /// Returns `None` until every node was asked, or until the call's time `is_over`.
     pub(super) fn verdict(&self, is_over: bool) -> Option<NotTrusted> {
         let complete = self.unasked == 0 || is_over;
         self.rejection.clone().filter(|_| complete && !self.accepted)

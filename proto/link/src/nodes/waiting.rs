@@ -1,6 +1,8 @@
 //! Lets an idle service wait at the nodes, so that it need not repeat its calls.
 //!
-//! The leader delays its answer to an idle caller until it has work. Every node keeps a stream open for an [`EndWatch`].
+//! There are two ways to wait. An idle caller can allow the leader to delay its answer until there is work (long
+//! polling). A reader at the end of the journal starts an [`EndWatch`], which keeps a stream open to every node until a
+//! new leaf arrives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +19,8 @@ use super::{ATTEMPT_TIMEOUT, Client, Nodes};
 
 /// Metadata key by which a caller lets the leader delay its answer, in milliseconds. Earlier builds ignore it.
 const WAIT_KEY: &str = "redlatch-wait-ms";
-/// How long the leader may delay an answer. An election takes longer, so a caller finds a new leader no later.
+/// How long the leader may delay an answer. An election takes longer than this, so the wait does not make a caller
+/// slower to find a new leader.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long a node may delay its list of rollbacks. The gate asks every node, so an election does not matter.
 const ROLLBACK_WAIT_MAX: Duration = Duration::from_secs(4);
@@ -29,7 +32,8 @@ pub(super) fn idle_wait(is_idle: bool, time_left: Duration) -> Duration {
     if is_idle && time_left > 2 * WAIT_MAX { WAIT_MAX } else { Duration::ZERO }
 }
 
-/// Moves the allowed wait from the message into the metadata. A closure that captured the wait would not be `Send`.
+/// Turns a request for the pair of a message and an allowed wait into a request for the message, with the wait in its
+/// metadata. Callers pass the wait in this way because a closure that captured it would not be `Send`.
 pub(super) fn with_wait<Q>(request: Request<(Q, Duration)>) -> Request<Q> {
     let (message, wait) = request.into_inner();
     let mut request = Request::new(message);
@@ -49,8 +53,8 @@ pub fn allowed_rollback_wait<Q>(request: &Request<Q>) -> Duration {
     Duration::from_millis(milliseconds.unwrap_or_default()).min(ROLLBACK_WAIT_MAX)
 }
 
-/// Watches the end of the journal on every node, so one silent node cannot keep a reader from polling. The watch ends
-/// at the first leaf, or when a stream fails.
+/// Tells a reader whether it can skip polling, because no node has a new leaf. It watches every node, so that one
+/// silent node cannot hide a leaf. The watch ends at the first new leaf, or when a stream fails.
 pub(crate) struct EndWatch {
     position: u64,
     started: Monotonic,

@@ -1,20 +1,24 @@
 //! Builds a long change without starting git for each commit.
 //!
-//! Each merge of a rebase needs the tree of the previous one, and git before 2.49 answers a list of merges only at its
-//! end. So this module guesses all trees first, and then runs the merges of [`Rebuild::pick_each`] in one process. A
-//! result counts only if its merge began with the previous result. So a wrong guess costs time, and changes no commit.
+//! A rebase runs one merge for each commit, and each merge starts from the tree that the previous merge has produced.
+//! Git can run a list of merges in one process, but before 2.49 it prints the results only after the whole list. So
+//! this module first guesses the tree from which each merge starts, and then runs the merges of [`Rebuild::pick_each`]
+//! in one process. That is one *round*. The result of a merge is used only if its guess equals the result of the
+//! previous merge, and the next round begins at the first wrong guess. So a wrong guess costs time, but never changes a
+//! commit.
 //!
-//! `None` always means that the caller must do the work commit by commit, as with git 2.38. Only that path words errors.
+//! `None` always means that the caller must do the work commit by commit, as it must with git 2.38. All error
+//! messages come from the code of that slower path.
 
 use super::{BuildError, Commit, Rebuild};
 
-/// Fewer commits need fewer processes one by one.
+/// Fewest commits of a batch. With fewer commits, handling them one by one starts fewer processes.
 const BATCH_COMMITS_MIN: usize = 4;
 /// Most bytes of commits that one call reads.
 const READ_BYTES_MAX: usize = 16 << 20;
 /// Most trees that one round guesses. Each guess repeats the work of all earlier commits of its round.
 const GUESSES_MAX: usize = 32;
-/// `git fast-import` needs the name of a ref. It never creates this one.
+/// `git fast-import` needs the name of a ref. The import never creates this ref.
 const IMPORT_REF: &str = "refs/redlatch/import";
 
 /// A commit of the change.
@@ -33,7 +37,7 @@ struct Merged {
 }
 
 impl Rebuild<'_> {
-    /// Reads commits, and keeps a part of each.
+    /// Reads commits, in a batch if possible. Returns what `part` extracts from each commit.
     pub(super) async fn read_all<T: Send>(&self, ids: &[String], part: fn(Commit) -> T) -> Result<Vec<T>, BuildError> {
         if let Some(commits) = self.read_batch(ids).await {
             return Ok(commits.into_iter().map(part).collect());
@@ -45,7 +49,7 @@ impl Rebuild<'_> {
         Ok(parts)
     }
 
-    /// Gives the result of [`Rebuild::pick_each`].
+    /// Returns the same result as [`Rebuild::pick_each`], with fewer processes.
     pub(super) async fn pick_batch(&self, ids: &[String], tree: &str) -> Option<Result<(String, String), BuildError>> {
         let picks = self.picks(ids).await?;
         let trees = match self.picked_trees(&picks, tree).await? {
@@ -54,6 +58,8 @@ impl Rebuild<'_> {
         };
         let mut copies = Vec::new();
         for (pick, step) in picks.into_iter().zip(trees.windows(2)) {
+            // `step` has the trees before and after this commit. Drop a commit that has become empty, but keep one that
+            // was empty before.
             if pick.is_empty || step[0] != step[1] {
                 let parent = copies.is_empty().then(|| self.onto.clone());
                 copies.push(Commit { tree: step[1].clone(), parent, ..pick.commit });
@@ -75,7 +81,7 @@ impl Rebuild<'_> {
         picks.iter().all(|it| self.is_plain(&it.commit)).then_some(picks)
     }
 
-    /// The tree `first`, and then the tree after each commit.
+    /// Runs the merges in rounds. Returns the tree `first`, followed by the tree after each commit.
     async fn picked_trees(&self, picks: &[Pick], first: &str) -> Option<Result<Vec<String>, BuildError>> {
         let mut trees = vec![first.to_owned()];
         let mut candidate_trees = self.candidate_trees(picks.len()).await;
@@ -95,21 +101,25 @@ impl Rebuild<'_> {
             let siblings = self.write_batch(&siblings).await?;
             let results = self.merge_batch(&siblings, round).await?;
             for (index, merged) in results.into_iter().enumerate() {
+                // This merge has started from a wrong guess, so the rest of the round is useless.
                 if trees.last() != Some(&starts[index]) {
                     break;
                 }
+                // Repeat a conflicting merge alone, to get its error message.
                 if !merged.is_clean {
                     return self.merged_tree(&siblings[index], &round[index].id).await.err().map(Err);
                 }
                 trees.push(merged.tree);
             }
-            // So the number of all merges grows only with the number of commits, even if many guesses are wrong.
+            // The next round gets twice as many commits as this round has finished. So the total number of merges stays
+            // proportional to the number of commits, even if many guesses are wrong.
             round_size = 2 * (trees.len() - 1 - done);
         }
         Some(Ok(trees))
     }
 
-    /// The trees of the candidate that is being checked, if it has this many new commits. They are only guesses too.
+    /// The trees of the candidate that is being checked, if it has exactly `count` new commits. They serve as the
+    /// guesses of the first round, and are verified like all guesses.
     async fn candidate_trees(&self, count: usize) -> Option<Vec<String>> {
         let range = format!("{}..{}", self.onto, self.candidate.as_ref()?);
         let limit = format!("--max-count={}", count + 1);
@@ -126,6 +136,7 @@ impl Rebuild<'_> {
         Some(merged.into_iter().map(|it| it.tree).collect())
     }
 
+    /// A temporary commit with this tree and the parent of `pick`. Merging `pick` into it applies only that one commit.
     fn sibling(&self, pick: &Pick, tree: &str) -> Commit {
         Commit { parent: Some(pick.parent.clone()), ..self.own(tree.to_owned(), "") }
     }
@@ -137,7 +148,8 @@ impl Rebuild<'_> {
         let output = self.run(&arguments, input.as_bytes()).await.ok()?;
         let output = String::from_utf8_lossy(&output);
         let mut results = Vec::new();
-        // The fields of a merge are its status, its tree, its files in conflict, and an empty one.
+        // For each merge, git prints its status, its tree, its conflicting files, and an empty field. Each field ends
+        // with a NUL.
         for record in output.split_terminator("\0\0") {
             let mut fields = record.split('\0');
             let is_clean = fields.next()? == "1";
@@ -159,6 +171,7 @@ impl Rebuild<'_> {
         }
         let output = self.contents(ids).await?;
         let mut rest = &output[..];
+        // Each commit takes `size + 2` bytes of the output, with the line feeds around it.
         sizes.into_iter().map(|size| Commit::parse(&rest.split_off(..size + 2)?[1..=size])).collect()
     }
 
@@ -167,7 +180,7 @@ impl Rebuild<'_> {
         self.run(&["cat-file", "--batch="], (ids.join("\n") + "\n").as_bytes()).await.ok()
     }
 
-    /// Stores commits, and returns their ids. A commit without a parent follows the previous one.
+    /// Stores commits, and returns their ids. If `parent` is `None`, the previous commit of the list is the parent.
     async fn write_batch(&self, commits: &[Commit]) -> Option<Vec<String>> {
         if commits.is_empty() {
             return Some(Vec::new());
@@ -199,7 +212,8 @@ impl Rebuild<'_> {
         Some(String::from_utf8_lossy(&output).lines().map(str::to_owned).collect())
     }
 
-    /// Whether every git accepts the copy of a commit. `hash-object` and `fast-import` refuse different flaws.
+    /// Whether the copy of a commit is so regular that every version of git accepts it. Only such commits may be in a
+    /// batch, because `fast-import` refuses other flaws than `hash-object`, which the slower path uses.
     fn is_plain(&self, commit: &Commit) -> bool {
         let committer = [&commit.committer, self.date().as_bytes()].concat();
         is_plain_identity(&commit.author)

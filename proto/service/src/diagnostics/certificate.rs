@@ -19,7 +19,7 @@ pub struct CertificateStatus {
 }
 
 impl CertificateStatus {
-    /// Shows `validity` as of `now_ms`, in milliseconds since 1970.
+    /// Registers the condition and the metrics, and sets them from `validity`. `now_ms` is in milliseconds since 1970.
     pub fn new(diagnostics: &Diagnostics, validity: &Validity, now_ms: u64) -> CertificateStatus {
         let metrics = &diagnostics.metrics;
         let reloads = |result| {

@@ -83,12 +83,14 @@ impl Disk {
     }
 }
 
-/// The limit is lower on a small volume, which would otherwise warn from its first day.
+/// Whether a volume is low on space. The limit is lower on a small volume, which would otherwise be reported as nearly
+/// full from its first day.
 fn is_low(free: u64, size: u64) -> bool {
     free < LOW_BYTES.min(size / 4)
 }
 
-/// Measures the volume of a folder, in bytes. Before the first start, only a parent of the folder exists.
+/// Returns the free and the total bytes of the volume that holds a folder. Before the first start, the folder does not
+/// exist, so this measures its nearest existing parent.
 #[cfg(not(madsim))]
 fn free_and_size(folder: &Path) -> Option<(u64, u64)> {
     let folder = std::path::absolute(folder).ok()?;

@@ -51,8 +51,8 @@ pub(super) fn start(address: SocketAddr, diagnostics: Diagnostics) -> Result<End
     Ok(Endpoint { address: bound, _stop: stop })
 }
 
-/// Closes connections in the reserved upper half of the descriptors, so that many scrapers cannot block other
-/// listeners.
+/// A listener that closes a new connection if its file descriptor is in the upper half of the process's limit. That
+/// half is reserved for more important listeners, so that a flood of scrapers cannot block them.
 struct LowPriorityListener(TcpListener);
 
 impl axum::serve::Listener for LowPriorityListener {
@@ -61,7 +61,7 @@ impl axum::serve::Listener for LowPriorityListener {
 
     async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         loop {
-            // This call pauses after an error.
+            // After an error, axum's `accept` pauses and tries again by itself.
             let (stream, peer) = axum::serve::Listener::accept(&mut self.0).await;
             if descriptors::is_in_lower_half(&stream) {
                 return (stream, peer);
@@ -161,7 +161,8 @@ impl Health for HealthService {
             if let Some(seen) = seen {
                 readiness.changed_from(seen).await;
             }
-            // The first message has the current state. Each later one reports a change, so it is the opposite.
+            // The first message has the current state. Each later message follows a change, so its state is the
+            // opposite of the previous one.
             let ready = seen.map_or_else(|| readiness.is_ready(), |seen: bool| !seen);
             Some((Ok(serving(ready)), (readiness, Some(ready))))
         });

@@ -1,7 +1,8 @@
 //! The results of a service's probes. The service reports them to the nodes, for `redlatch status`.
 //!
-//! A probe uses no input of an agent, so a bad request causes no fault. A fault counts after two failures in a row, so a
-//! single lost connection causes none either.
+//! A *probe* is a regular test of whether the service can reach a repository or a forge. A *fault* is a probe that has
+//! failed twice in a row, so a single lost connection is not reported. A probe uses no input from an agent, so a bad
+//! request cannot cause a fault.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,12 +16,13 @@ use super::disk;
 
 /// Pause between two rounds of probes that pass.
 const PROBE_INTERVAL: Duration = Duration::from_secs(40);
-/// The same while a fault lasts. Forges ban an address after many refused logins.
+/// Pause between two rounds while a fault lasts. It must not be too short, because forges ban an address after many
+/// refused logins.
 const FAULT_INTERVAL: Duration = Duration::from_secs(15);
 /// The least pause for each repository of a service. It limits the load on a forge.
 const PAUSE_PER_REPOSITORY: Duration = Duration::from_secs(5);
 
-/// What a service tries.
+/// What a probe tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Probe {
     /// Git reaches the repository with the service's rights.
@@ -31,6 +33,7 @@ pub enum Probe {
 
 struct Failed {
     cause: String,
+    /// Whether the previous try has failed too. Only then is the failure reported as a fault.
     is_repeated: bool,
 }
 
@@ -50,8 +53,8 @@ impl Faults {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a result. An error continues the service's name, as in "cannot fetch". It must not quote a server, which
-    /// could repeat a token.
+    /// Records the result of a probe. The text of an error is shown after the service's name, so it reads like "cannot
+    /// fetch". It must not quote a server's answer, because that answer could contain a token.
     pub fn note(&self, repository: &str, probe: Probe, result: Result<(), String>) {
         let mut failed = self.lock();
         let key = (repository.to_owned(), probe);
@@ -71,7 +74,7 @@ impl Faults {
         pause.max(PAUSE_PER_REPOSITORY * u32::try_from(repositories).unwrap_or(u32::MAX))
     }
 
-    /// The faults that count, the warning about this process's disk, and its binary.
+    /// Returns the report for the nodes: the faults, the warning about this process's disk, and its version and build.
     pub fn report(&self) -> v1::PartyReport {
         let failed = self.lock();
         let faults = failed.iter().filter(|(_, it)| it.is_repeated).map(|((repository, _), it)| v1::Fault {

@@ -1,6 +1,6 @@
 //! Metrics and their Prometheus text format.
 //!
-//! To count takes one atomic operation. Only registering and rendering take the registry's lock.
+//! Updating a metric uses only atomic operations. Only registering and rendering take the registry's lock.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -100,6 +100,7 @@ impl Histogram {
 #[derive(Clone, Default)]
 pub struct Registry(Arc<Mutex<BTreeMap<&'static str, Family>>>);
 
+/// All series of one metric name. A *series* is the metric for one set of labels.
 struct Family {
     help: &'static str,
     /// By rendered labels.
@@ -123,7 +124,7 @@ impl Series {
 }
 
 impl Registry {
-    /// No metrics.
+    /// An empty registry.
     pub fn new() -> Registry {
         Registry::default()
     }
@@ -159,8 +160,8 @@ impl Registry {
         })
     }
 
-    /// Finds or creates a series. `pick` returns the existing metric, or as `Err` a new series to insert. So the loop
-    /// runs at most twice.
+    /// Finds or creates a series. `pick` gets the stored series, if any. It returns the metric in that series, or
+    /// else a new series as `Err`. The loop inserts the new series and calls `pick` again, so it runs at most twice.
     fn series<M>(
         &self,
         name: &'static str,

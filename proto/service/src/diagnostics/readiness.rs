@@ -1,4 +1,6 @@
 //! Readiness: the named conditions of a process. Each is met, or unmet for a reason.
+//!
+//! The process is *ready* while all its conditions are met. The diagnostics endpoint shows them at `/readyz`.
 
 use std::sync::Arc;
 
@@ -17,7 +19,7 @@ struct Shared {
 
 struct NamedCondition {
     name: &'static str,
-    /// Shared by a condition that is listed under two names.
+    /// If a condition is listed under two names, both entries share this state.
     state: Arc<ArcSwap<ConditionState>>,
 }
 
@@ -47,7 +49,7 @@ pub struct State {
 }
 
 impl Readiness {
-    /// Has no conditions, so it is ready.
+    /// Creates a set without conditions, which counts as ready.
     pub fn new() -> Readiness {
         Readiness::default()
     }

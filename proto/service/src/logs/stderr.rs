@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// What a pipe accepts at once, if it accepts anything (PIPE_BUF).
+/// A pipe that is ready for writing accepts this many bytes without blocking (PIPE_BUF).
 const CHUNK: usize = 4_096;
-/// How long the first record waits for a stalled reader. Later records do not wait until the reader continues.
+/// How long a record waits for a stalled reader. Once a record is lost, later records do not wait at all. They wait
+/// again only after the reader has made room.
 const WAIT: Duration = Duration::from_secs(1);
 
 /// Records that were lost since the last written one.

@@ -1,4 +1,5 @@
 //! Lets sentinel and actuator check each other's build and policy against the digests in the roster.
+//! They exchange the digests in the gRPC call `meet`. An *objection* is the text that says how a party differs.
 //!
 //! They keep working together even if a digest differs, because a RED (the order to stop) counts from any build. The
 //! difference is logged, makes the sentinel unready, and appears in `redlatch status`.
@@ -41,7 +42,7 @@ impl ExpectedParty {
         ExpectedParty { party: Arc::new(watch::Sender::new(party)), kind }
     }
 
-    /// Takes the pins of a later roster.
+    /// Replaces the expected pins with those of a later roster.
     pub fn update(&self, party: &PinnedParty) {
         self.party.send_replace(party.clone());
     }
@@ -55,11 +56,11 @@ impl ExpectedParty {
 /// The service that reports this process's build and policy, and checks those of the caller.
 #[derive(Clone, Debug)]
 pub struct PartyService {
-    /// Its certificate.
+    /// The TLS credentials of this process. Answers report how long its certificate is valid.
     pub credentials: Credentials,
     /// Build and policy of this process.
     pub own: ReportedPins,
-    /// What the roster says about the caller, if only one party may use the listener.
+    /// What the roster pins for the caller, if only one party may use the listener. With `None`, no caller is checked.
     pub caller: Option<ExpectedParty>,
 }
 

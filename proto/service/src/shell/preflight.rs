@@ -21,7 +21,7 @@ pub struct HostResources<'a> {
     pub addresses: Vec<SocketAddr>,
 }
 
-/// The file that a running process keeps locked in its data folder. A node uses the second name.
+/// The names of the file that a running process keeps locked in its data folder. A node uses `lock`, the others `LOCK`.
 const LOCK_FILES: [&str; 2] = ["LOCK", "lock"];
 
 /// Tries the data folder and the addresses. Returns a remark instead if a process already runs on the data folder.
@@ -33,7 +33,7 @@ pub(super) fn run(host_resources: &HostResources<'_>, diagnostics: SocketAddr) -
         let data = data.display();
         return Ok(Some(format!("a process runs on {data}: the addresses were not tried")));
     }
-    // Kept until the end, so that two equal addresses conflict.
+    // Keep all listeners open until the end, so that an address that is configured twice is detected.
     let mut listeners = vec![bind(diagnostics)?];
     if let Some(data) = host_resources.data {
         check_folder(data)?;

@@ -1,4 +1,5 @@
-//! Tries a service's token every second, and reports it in the log, the readiness and the metrics.
+//! Watches the PKCS #11 token (a signing device) that holds a service's key. Asks it for a test signature every second,
+//! and reports the result in the log, the readiness and the metrics.
 
 use std::time::Duration;
 
@@ -21,24 +22,24 @@ pub(super) fn monitor(diagnostics: &Diagnostics) {
     let faults = diagnostics.metrics.gauge(FAULTS, "1 while the token does not sign", &[]);
     let signature = diagnostics.metrics.gauge(SIGNATURE, "Time of the token's last test signature", &[]);
     world::spawn(async move {
-        let mut logged = None;
+        let mut current_fault = None;
         loop {
             match world::blocking(keys::probe_tokens).await {
                 Ok(time) => {
                     signature.set(time.as_micros());
                     condition.met();
-                    if logged.take().is_some() {
+                    if current_fault.take().is_some() {
                         tracing::info!("the token signs again");
                     }
                 }
-                Err(fault) if logged.as_ref() == Some(&fault) => {}
+                Err(fault) if current_fault.as_ref() == Some(&fault) => {}
                 Err(fault) => {
                     tracing::error!("this process signs nothing: {fault}");
                     condition.unmet(fault.to_string());
-                    logged = Some(fault);
+                    current_fault = Some(fault);
                 }
             }
-            faults.set(u8::from(logged.is_some()));
+            faults.set(u8::from(current_fault.is_some()));
             world::sleep(PROBE_INTERVAL).await;
         }
     });

@@ -55,6 +55,7 @@ impl RedbStore {
         Ok(RedbStore::over(database, Some(folder)))
     }
 
+    /// Wraps an open database. Holds `folder` only to keep it locked.
     pub(super) fn over(database: Database, folder: Option<DataFolder>) -> RedbStore {
         RedbStore(Arc::new(Shared { database, failed: AtomicBool::new(false), _folder: folder }))
     }
@@ -66,7 +67,8 @@ impl RedbStore {
         Ok(())
     }
 
-    /// Remembers a failure. Only a restart shows what the disk holds now.
+    /// Marks the store as failed, so that it refuses all further calls. After a failure, the content of the disk is
+    /// unknown until a restarted process reads it again.
     fn fail(&self, error: impl Into<redb::Error>) -> StoreError {
         self.0.failed.store(true, Ordering::Release);
         failed(error)

@@ -1,13 +1,15 @@
-//! A file for redb that owns its disk space in advance, so that writes succeed on a full disk.
+//! A file for redb that owns its disk space in advance, so that writes succeed on a full disk. Sentinel and actuator
+//! use it, because they must be able to store a stop.
 //!
 //! ```text
 //!   0 ──── the database ──── length ── released by redb ── end of the file ── only allocated ── reserved
 //! ```
 //!
-//! The space belongs to the database's own file, and the file never shrinks. A separate ballast file would not do:
-//! another program could take its space between the deletion and the write.
+//! The space belongs to the database's own file, and the file never shrinks. A separate ballast file, deleted when
+//! the disk is full, would not do: another program could take the freed space before the write.
 //!
-//! The file's size is always a length that redb has set. So each release opens it, as after a crash during a resize.
+//! The reserve lies beyond the end of the file, and the file's size is always a length that redb has once set. So every
+//! release of redlatch can open the file: to redb, a file that is too long looks like a crash during a resize.
 //! The lock of the data folder replaces redb's file locks.
 
 use std::fs::File;
@@ -19,9 +21,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use redb::StorageBackend;
 use redlatch_base::platform;
 
-/// redb grows by doubling. So the file reserves twice its length, and this much more.
+/// redb grows a database by doubling it. So the file reserves twice the database's length, and this much more.
 const EXTRA_BYTES: u64 = 16 << 20;
-/// The size of one allocation. If an allocation fails, tmpfs frees the earlier reservations in its range too.
+/// The size of one allocation. The reserve grows in small steps, and not in one call over the whole file: if an
+/// allocation fails, tmpfs also frees the space that was reserved earlier in the same range.
 const STEP_BYTES: u64 = 1 << 20;
 
 /// The storage of one database.
@@ -35,7 +38,7 @@ pub(super) struct ReservedFile {
 struct Sizes {
     /// The length that redb sees.
     length: u64,
-    /// This process has allocated all bytes before this one.
+    /// This process has allocated all bytes of the file below this offset.
     reserved: u64,
     has_warned: bool,
 }
@@ -86,7 +89,7 @@ impl StorageBackend for ReservedFile {
         // redb expects zeros in the part that it has released and now takes back.
         let reused = usize::try_from(length.min(end).saturating_sub(sizes.length)).map_err(io::Error::other)?;
         self.file.write_all_at(&vec![0; reused], sizes.length)?;
-        // Even a truncation to the same size would free the reserve.
+        // Only ever grow the file. Even a truncation to its present size would free the reserve.
         if length > end {
             self.file.set_len(length)?;
         }

@@ -1,8 +1,9 @@
 //! A simulated store in memory, on a disk that can crash, fail a sync, or go back in time.
 //!
-//! The disk belongs to the simulation and survives the process that uses it. A commit first changes the volatile image,
-//! then syncs it. A crash keeps only the durable image. An interrupted commit is there as a whole or not at all. Only
-//! the tests of the real store simulate half-written pages. [`redlatch_base::world::blocking`] simulates the time of a commit.
+//! The disk belongs to the simulation and survives the process that uses it. An *image* is the content of all tables.
+//! A commit first changes the *volatile* image in the process, and then syncs it, which makes it the disk's *durable*
+//! image. A crash keeps only the durable image. An interrupted commit is there as a whole or not at all. Only the tests
+//! of the real store simulate half-written pages. [`redlatch_base::world::blocking`] simulates the time of a commit.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -176,8 +177,10 @@ impl DiskState {
 #[derive(Clone)]
 pub struct SimStore(Arc<Session>);
 
+/// One use of a disk, from `SimDisk::open` until the store is dropped or the disk crashes.
 struct Session {
     disk: SimDisk,
+    /// The disk's `boots` when the store was opened.
     boot: u64,
     volatile: Mutex<Volatile>,
 }
@@ -190,7 +193,7 @@ struct Volatile {
 impl Drop for Session {
     fn drop(&mut self) {
         let mut state = self.disk.lock();
-        // After a crash another store may have opened the disk.
+        // Release the disk only if it has not crashed meanwhile. After a crash, another store may have opened it.
         if state.boots == self.boot {
             state.opened = false;
         }
