@@ -1,4 +1,8 @@
-//! The checks of a landing. The hook `pre-receive` and the gate's service both make them.
+//! The checks that the git gate makes before it lets a landing move a ref.
+//!
+//! The hook `pre-receive` calls them for a pushed landing. The gate's service calls them when it moves the ref of a
+//! queued landing itself. If they pass, the gate claims the effect in the journal. Afterwards the gate *settles* the
+//! claim: it reports whether the ref has moved.
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_executor::config::LoadedGate;
@@ -11,28 +15,32 @@ use redlatch_types::IntentDigest;
 use super::repository::{Repository, check_submodules};
 use super::update::Landing;
 
-/// The result of the checks that depend only on the two commit ids of a landing. It exists only if they have passed.
+/// Records that a landing has passed the checks that depend only on its old and new commit id. The service makes these
+/// checks early, while the verifiers vote.
 pub(super) struct Inspection {
     landing: Landing,
+    /// Whether the landing changes a submodule. Git calls the tree entry of a submodule a *gitlink*.
     changes_gitlinks: bool,
 }
 
 impl Inspection {
-    /// Hashes the commit, and checks its ancestry. `None` if a check fails: the move then repeats it, and reports why.
+    /// Checks that the new commit matches its id, and that the landing is a fast-forward. Returns `None` if a check
+    /// fails. `check_and_claim` then repeats the checks, and reports the error.
     pub(super) fn of(repository: &Repository, landing: Landing) -> Option<Inspection> {
         let (changes_gitlinks, fast_forward) = inspect(repository, &landing);
         Some(Inspection { landing, changes_gitlinks: fast_forward.and(changes_gitlinks).ok()? })
     }
 }
 
-/// Whether a sound commit changes submodules, and whether it is a fast-forward.
+/// The results of two checks. The first says whether the commit changes submodules, and is an error if the commit is
+/// missing or does not match its id. The second is an error if the landing is not a fast-forward.
 type Findings = (Result<bool, GateError>, Result<(), GateError>);
 
 fn inspect(repository: &Repository, landing: &Landing) -> Findings {
     (repository.inspect_commit(landing.old.as_ref(), &landing.new), repository.check_fast_forward(landing))
 }
 
-/// Asks git only if `earlier` is not about this landing.
+/// Returns the findings of the `earlier` inspection if it was made for the same landing. Otherwise asks git.
 async fn findings(repository: &Repository, landing: &Landing, earlier: Option<Inspection>) -> Findings {
     if let Some(earlier) = earlier.filter(|it| it.landing == *landing) {
         return (Ok(earlier.changes_gitlinks), Ok(()));
@@ -43,7 +51,7 @@ async fn findings(repository: &Repository, landing: &Landing, earlier: Option<In
 }
 
 /// Checks a landing, claims it, and asks whether a stop covers it. The process `mover` may then move the ref until the
-/// returned time. No other process judges the claim while the caller holds the returned state.
+/// returned time. The returned state is locked, so no other process can settle the claim while the caller holds it.
 ///
 /// # Errors
 /// [`GateError`]: the ref must not move.
@@ -58,13 +66,14 @@ pub(super) async fn check_and_claim(
 ) -> Result<(GateState<RedbStore>, Monotonic), GateError> {
     let gate = &configured.gate;
     let requested_move = landing.as_move();
-    let objects = async {
+    let check_commit = async {
         let (changes_gitlinks, fast_forward) = findings(repository, landing, earlier).await;
         check_submodules(changes_gitlinks?, gate).await?;
         check_head(repository, &requested_move).and(fast_forward)
     };
-    // Git works while the witnesses sign the receipt. A refusal of the commit comes first.
-    let ((), permit) = tokio::try_join!(objects, async { Ok(gate.permit(&requested_move, intent).await) })?;
+    // Git checks the commit while `permit` waits for the witnesses to sign the receipt. The permit's error is wrapped
+    // in `Ok`, so that a refusal of the commit is the reported error if both fail.
+    let ((), permit) = tokio::try_join!(check_commit, async { Ok(gate.permit(&requested_move, intent).await) })?;
     let permit = permit.map_err(|error| possible_holds.explain(error))?;
     if let Some(listed) = &permit.listed {
         repository.check_contents(&landing.new, listed)?;
@@ -83,7 +92,8 @@ pub(super) async fn settle(
     repository: &Repository,
     state: &GateState<RedbStore>,
 ) -> Result<(), GateError> {
-    if redlatch_gate::settle(&configured.gate, repository, state).await? == 0 {
+    let open_claims = redlatch_gate::settle(&configured.gate, repository, state).await?;
+    if open_claims == 0 {
         configured.note_settled(state);
     }
     Ok(())

@@ -132,8 +132,8 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
         GateCommand::Reconcile { repo } => {
             let pending = hooks::reconcile_now(&hook_config(common)?, repo).await?;
             let answer = OpenClaims { open: count(pending.claims), not_undone: count(pending.rollbacks) };
-            let probed = probe_repository(repo).await.err();
-            common.print_result(Unsuccessful::unless(probed, answer), |it| {
+            let probe_failure = probe_repository(repo).await.err();
+            common.print_result(Unsuccessful::unless(probe_failure, answer), |it| {
                 output::lines(&[("open claims", it.open.to_string()), ("not undone", it.not_undone.to_string())])
             })?;
         }
@@ -193,7 +193,8 @@ fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Like [`config`], for a gate with hooks. Such a gate and a relay would misread each other's claims.
+/// Like [`config`], but refuses a gate that is connected to a forge. Hooks and a relay that shared one gate would
+/// misread each other's claims.
 fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     let file = config(common)?;
     if relay::is_connected(&file) {
@@ -208,11 +209,13 @@ fn config(common: &Common) -> Result<PathBuf, Failure> {
     gate_config(common, "gate")
 }
 
-/// The file in `--config`, or the configuration of a gate in the folder of `--dir`: that of `--as`, or else of `usual`.
+/// Returns the path of the executor's configuration file: the value of `--config`, or else a `gate.toml` below the
+/// folder `--dir`. There it picks the file of the subject `--as` if that file exists, and otherwise the file of
+/// `default_subject`.
 ///
 /// # Errors
-/// [`Failure`] without both options.
-pub fn gate_config(common: &Common, usual: &str) -> Result<PathBuf, Failure> {
+/// [`Failure`] if neither `--config` nor `--dir` is given, or if the file refers to the files of another folder.
+pub fn gate_config(common: &Common, default_subject: &str) -> Result<PathBuf, Failure> {
     if let Some(file) = &common.config {
         return Ok(file.clone());
     }
@@ -220,9 +223,9 @@ pub fn gate_config(common: &Common, usual: &str) -> Result<PathBuf, Failure> {
         Failure::new(ExitCode::Usage, "no executor configuration")
             .hint("pass --config PATH with the executor's configuration file")
     })?;
-    let of = |gate: &str| folder.join("clients").join(gate).join("gate.toml");
-    let named = common.subject.as_ref().map(|it| of(it.as_str()));
-    let file = named.filter(|it| it.is_file()).unwrap_or_else(|| of(usual));
+    let file_of = |gate: &str| folder.join("clients").join(gate).join("gate.toml");
+    let named = common.subject.as_ref().map(|it| file_of(it.as_str()));
+    let file = named.filter(|it| it.is_file()).unwrap_or_else(|| file_of(default_subject));
     if file.is_file() {
         check_not_copied(folder, &file)?;
     }

@@ -1,12 +1,14 @@
 //! Moves the logs of checks into archives. Git reads every ref for every push, so a ref for each log would make pushes
-//! slower with each check.
+//! slower with each check. The gate's service therefore archives the logs regularly. An *archive* is a commit that
+//! holds one file for each log.
 //!
 //! ```text
 //!   refs/redlatch/log/ab12…  ──▶  the file ab12… in the commit refs/redlatch/logs/ab
 //! ```
 //!
-//! One transaction replaces an archive and deletes the refs of its new logs, so a reader always finds one of the two.
-//! An archive has no parent, so a failed attempt leaves the same objects each time.
+//! One transaction replaces an archive and deletes the refs of its new logs, so a reader always finds a log,
+//! either under its own ref or in the archive. An archive's commit has no parent, so repeating a failed attempt writes
+//! the same objects, and no garbage piles up.
 
 use redlatch_executor::logs::{Blobs, due, write_archive};
 use redlatch_gate::GateError;
@@ -29,7 +31,8 @@ pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateEr
     result
 }
 
-/// Replaces the archive `name`, whose commit is `old`, by one that has these logs too.
+/// Adds the logs in `blobs` to the archive whose ref is `name`, and deletes their own refs. `old` is the archive's
+/// current commit, or `None` if the archive does not exist yet.
 fn add(repository: &Repository, name: &str, old: Option<String>, blobs: &Blobs) -> Result<(), GateError> {
     let deletions: String = blobs.iter().map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n")).collect();
     let entries = old.as_ref().map(|it| repository.tree(it)).transpose()?.unwrap_or_default();

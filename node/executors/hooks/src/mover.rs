@@ -4,9 +4,14 @@
 //!   checks and claim, as in pre-receive ─▶ git locks the ref ─▶ answers still fresh? ─▶ git moves the ref ─▶ report
 //! ```
 //!
-//! The claim names one process of `git update-ref`, in place of a push. That process moves the ref only on the service's
-//! order, and gets that order only while it holds the ref's lock and the service holds the gate's state. So it needs no
-//! pass: for the next holder of the state, it is a push whose pass has expired.
+//! The *answers* are the statements of nodes and actuator that nothing stops the landing. They expire after a short
+//! time.
+//!
+//! A stored claim records which process may move the ref. Here that is a `git update-ref` process, in place of a push.
+//! It moves the ref only when the service orders it to. The service gives that order only while git holds the ref's
+//! lock, and the service holds the lock of the gate's state. So the process needs no *pass*, the file that limits how
+//! long a push may move its ref (see `pass.rs`). The next process that locks the state treats it like a push whose pass
+//! has expired.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError};
@@ -37,7 +42,7 @@ use super::{pusher, script};
 
 /// The other hooks that git runs for a push to a bare repository.
 const OTHER_HOOKS: [&str; 2] = ["update", "post-update"];
-/// The settings with which a push does more than the service's move, or is refused.
+/// Matches the git settings that could make a push do more than move the ref, or make git refuse the push.
 const PUSH_SETTINGS: &str = r"^(core\.hookspath|hook\..*|receive\.updateserverinfo|(receive|transfer)\.hiderefs)$";
 /// Git's answer when it holds the lock.
 const LOCKED: &[u8] = b"start: ok\nprepare: ok\n";
@@ -46,10 +51,11 @@ const LOCKED: &[u8] = b"start: ok\nprepare: ok\n";
 pub(super) struct Mover {
     config: PathBuf,
     folder: PathBuf,
-    /// The gate of the last move, if that has succeeded.
+    /// The loaded gate, kept for the next move if the last move succeeded.
     kept: Mutex<Option<KeptGate>>,
-    /// The inspection of the landing whose ballot has begun last.
+    /// The early checks of the landing whose ballot began most recently.
     inspection: Mutex<Option<Inspection>>,
+    /// Ensures that the notice about falling back to a push is printed only once.
     push_notice: Once,
 }
 
@@ -58,13 +64,18 @@ impl Mover {
         Mover { config, folder, kept: Mutex::default(), inspection: Mutex::default(), push_notice: Once::new() }
     }
 
-    /// Whether a push would run only the gate's own checks.
+    /// Whether a direct move can replace a push. It can if the repository has only the hooks and settings that
+    /// `gate install` writes, because a push then runs only the gate's own checks.
     fn replaces_push(&self, git: &Git) -> bool {
         let hooks = self.folder.join("hooks");
         let is_own_hook =
             |hook| read_own_hook(hooks.join(hook)).is_ok_and(|text| script::is_unchanged(hook, &text, &self.config));
-        let own = ["local\tcore.hookspath hooks".to_owned(), format!("local\treceive.hiderefs {LOG_ARCHIVES}")];
-        let is_own_setting = |line: &str| line.starts_with("command\t") || own.iter().any(|it| it == line);
+        let installed_settings =
+            ["local\tcore.hookspath hooks".to_owned(), format!("local\treceive.hiderefs {LOG_ARCHIVES}")];
+        // Each line begins with the setting's scope. The scope `command` has the settings that this process passes to
+        // git.
+        let is_own_setting =
+            |line: &str| line.starts_with("command\t") || installed_settings.iter().any(|it| it == line);
         // Like a push, this call reads the settings of the account and of the system too.
         let settings = git.for_remote().line(&["config", "--show-scope", "--get-regexp", PUSH_SETTINGS]);
         HOOKS.into_iter().all(is_own_hook)
@@ -96,9 +107,10 @@ impl RefMover for Mover {
         let landing = landing_of(&repository, land, intent)?;
         let inspection = self.inspection.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let current = kept.take().filter(|(_, earlier)| *earlier == digests);
+        // Reuse the loaded gate only if its files have not changed.
+        let reusable = kept.take().filter(|(_, earlier)| *earlier == digests);
         let moved = async {
-            let mut configured = match current {
+            let mut configured = match reusable {
                 Some((configured, _)) => configured,
                 None => LoadedGate::load(&self.config).await?,
             };
@@ -110,7 +122,8 @@ impl RefMover for Mover {
     }
 }
 
-/// Applies the rules for the refs of a push.
+/// Converts the intent's payload to a `Landing`. It goes through the parser for pushes, so that the same rules apply to
+/// the ref.
 fn landing_of(repository: &Repository, land: &LandPayload, intent: IntentDigest) -> Result<Landing, Refused> {
     let id = |it: &Bytes| ObjectId::parse(&hex::encode(&it.0), repository.format);
     let update = Update { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
@@ -120,6 +133,7 @@ fn landing_of(repository: &Repository, land: &LandPayload, intent: IntentDigest)
     }
 }
 
+/// Checks and claims the landing, moves its ref, and reports the outcome.
 async fn move_ref(
     configured: &mut LoadedGate,
     repository: &Repository,
@@ -129,24 +143,25 @@ async fn move_ref(
     inspection: Option<Inspection>,
 ) -> Result<(), GateError> {
     let bounds = configured.gate.bounds();
-    // An earlier try has moved the ref, and its report is missing.
+    // If an earlier attempt has already moved the ref, only the report of the outcome is missing.
     if repository.head(&landing.reference)? == landing.new.bytes() {
         configured.gate.catch_up().await?;
         return settle(configured, repository, &configured.state(bounds.deadline).await?).await;
     }
-    let own = repository.clone();
-    let wanted = landing.clone();
+    let owned_repository = repository.clone();
+    let owned_landing = landing.clone();
     let questions = async {
         let possible_holds = configured.gate.check_holds_early(intent).await?;
         configured.gate.catch_up().await?;
         Ok(possible_holds)
     };
-    let ((), possible_holds) = tokio::try_join!(world::blocking(move || own.check_complete(&wanted)), questions)?;
+    let ((), possible_holds) =
+        tokio::try_join!(world::blocking(move || owned_repository.check_complete(&owned_landing)), questions)?;
     let process = start(git)?;
     let id = process.id().and_then(|it| pusher::identify(it.into())).ok_or(GitError::Unreadable("update-ref"))?;
     let (state, until) =
         check_and_claim(configured, repository, landing, intent, &possible_holds, id, inspection).await?;
-    // After a failure the claim stays open for a retry, as that of a push does.
+    // If the swap fails, the claim stays open for a retry, as it does after a failed push.
     swap(process, landing, Expiry::of(until)?, bounds.freshness).await?;
     settle(configured, repository, &state).await
 }
@@ -155,8 +170,10 @@ fn start(git: &Git) -> Result<Child, GitError> {
     git.start_dialogue(&["update-ref", "--no-deref", "-m", "redlatch: landed", "--stdin"])
 }
 
-/// Lets git move the ref by compare-and-swap, if the answers are fresh under its lock. Waits at most `within`, so that a
-/// stalled git does not keep the gate's state from rollbacks. Git gives up its lock when its input ends without an order.
+/// Tells git to lock the ref, and then to move it by compare-and-swap if the answers are still fresh. Otherwise git's
+/// input ends without the order `commit`, and git releases the lock.
+///
+/// Waits at most `within`, so that a stalled git cannot keep the gate's state locked. Rollbacks need that state.
 async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Duration) -> Result<(), GateError> {
     let Landing { reference, old, new } = landing;
     let change = old

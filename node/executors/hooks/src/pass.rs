@@ -23,18 +23,20 @@ use redlatch_types::records::Text;
 /// Folder of the passes, in the repository.
 const PASSES: &str = "redlatch-passes";
 
-/// The uptime at which the gate's answers expire. This clock also runs while the machine is suspended.
+/// The machine's uptime at which the answers of nodes and actuator about a push expire. The uptime also advances while
+/// the machine is suspended.
 #[derive(Clone, Copy)]
 pub(crate) struct Expiry(Duration);
 
 impl Expiry {
+    /// Converts a time of this process's clock to an uptime, which other processes can compare too.
     pub(crate) fn of(until: Monotonic) -> Result<Expiry, GateError> {
         // Read the clocks in this order, so that a delay between them can only shorten the time.
         let now = uptime().map_err(|error| failed("read", Path::new(UPTIME), error))?;
         Ok(Expiry(now + until.since(Monotonic::now())))
     }
 
-    /// The last check before a ref moves. Git must hold the ref's lock.
+    /// Fails if the answers have expired. This is the last check before a ref moves, so git must hold the ref's lock.
     pub(crate) fn check(self) -> Result<(), GateError> {
         if uptime().is_ok_and(|now| now < self.0) {
             return Ok(());
@@ -78,14 +80,15 @@ pub(crate) fn exists(repository: &Path, push: &PusherId) -> bool {
     read_expiry(&pass_file(repository, push)).is_some()
 }
 
-/// Deletes an expired pass. Returns whether the last hook will refuse this push from now on. Call it only while no push
-/// is being judged, because such a push has no pass yet.
+/// Returns whether the last hook will refuse this push from now on, and deletes the push's pass if it has expired.
+/// Call this only while `pre-receive` judges no push. A push that is being judged has no pass yet, and would look
+/// expired.
 pub(crate) fn is_expired(repository: &Path, push: &PusherId) -> bool {
     let path = pass_file(repository, push);
     if check(repository, push).is_ok() {
         return false;
     }
-    // Delete the pass, so that the push cannot ask again.
+    // Delete the pass, so that the last hook cannot ask nodes and actuator again for this push.
     match fs::remove_file(&path) {
         Ok(()) => true,
         Err(error) => error.kind() == io::ErrorKind::NotFound,

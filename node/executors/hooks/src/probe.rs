@@ -1,10 +1,10 @@
-//! Probes a gate with a test push that can never move a ref. Shows whether git asks the gate, and whether it can
-//! answer.
+//! Probes a gate with a test push that can never move a ref. Shows whether git asks the gate, and whether the
+//! gate can answer.
 //!
 //! ```text
 //!   install, check, watch, reconcile ─▶ git receive-pack ◀── a new ref that no git accepts: `..` is in its name
 //!        with a gate       pre-receive ─▶ reads what a landing needs ─▶ "refused gate_probe"
-//!        without a gate    git refuses every push, or this name if an earlier release installed the gate
+//!        without a gate    git refuses every push (or only this name, if an earlier release installed the gate)
 //! ```
 //!
 //! Git checks the name only after the hook. So the probe also works in an empty repository, and the ref can never be
@@ -52,11 +52,13 @@ pub(super) struct Fault {
 }
 
 impl Fault {
+    /// The fault that pushes move refs without the gate.
     fn open(repository: &Path, why: Failure) -> Fault {
         let what = "there is no git gate in front of";
         Fault::new(true, what, repository, why)
     }
 
+    /// The fault that every push is refused.
     pub(super) fn closed(repository: &Path, why: Failure) -> Fault {
         let what = "no push passes the git gate of";
         Fault::new(false, what, repository, why)
@@ -184,13 +186,15 @@ pub(super) async fn answer(config: &Path, repository: &Repository) -> GateError 
     }
 }
 
-/// Uses everything on this machine that a landing needs. Asks no other machine.
+/// Checks that everything a landing needs on this machine works: the last hook, the configuration, the gate's state
+/// and the folder of passes. Asks no other machine.
 async fn check_landing(config: &Path, repository: &Repository) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let configured = LoadedGate::load(config).await?;
     match configured.state(Duration::ZERO).await {
-        // Opening has removed this note. Without it, the next push of a candidate would open the state again.
+        // Opening the state deletes the note that says "no claim is open". Write the note again if it is true: claims
+        // that the journal has lost are not open. Otherwise the next push of a candidate would have to open the state.
         Ok(state) if state.stored_claims().is_ok_and(|all| all.iter().all(|it| it.lost_at.is_some())) => {
             configured.note_settled(&state);
         }

@@ -29,11 +29,13 @@ pub(crate) fn of_this_hook() -> io::Result<Option<PusherId>> {
     }
 }
 
+/// Returns the pid of the nearest receive-pack process among the ancestors of `pid`. `processes` is the folder `/proc`.
 fn receive_pack_above(processes: &Path, pid: u64) -> io::Result<Option<u64>> {
     let mut pid = pid;
     for _ in 0..ANCESTORS_MAX {
         let (parent, cmdline) = match parent(processes, pid) {
-            // Either the first process, or a process of another user. Receive-pack runs as the same user as this hook.
+            // The search has reached the system's first process, or a process of another user. It can end here,
+            // because receive-pack runs as the same user as this hook.
             Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => return Ok(None),
             parent => parent?,
         };
@@ -59,7 +61,7 @@ pub(super) fn identify(pid: u64) -> Option<PusherId> {
     Some(PusherId { boot: boot()?, namespace: namespace()?, pid, started })
 }
 
-/// Whether the process may still move the ref.
+/// Whether the process may still move the ref. If this process cannot tell, the answer is that it may.
 pub(crate) fn liveness(pusher: &PusherId) -> Pusher {
     let (Some(boot), Some(namespace)) = (boot(), namespace()) else {
         return Pusher::MayStillMove;
@@ -67,6 +69,7 @@ pub(crate) fn liveness(pusher: &PusherId) -> Pusher {
     if boot != pusher.boot {
         return Pusher::Gone;
     }
+    // A pid of another namespace cannot be looked up here.
     if namespace != pusher.namespace {
         return Pusher::MayStillMove;
     }
@@ -102,7 +105,8 @@ fn stat(pid: u64) -> Option<(u64, u64)> {
     parse_stat(&text)
 }
 
-/// Parses `/proc/PID/stat`. The process name in parentheses may itself contain spaces and parentheses.
+/// Parses `/proc/PID/stat`, and returns the parent's pid and the start time. Returns `None` if the text is malformed,
+/// or if the process has ended. The process name in parentheses may itself contain spaces and parentheses.
 fn parse_stat(text: &str) -> Option<(u64, u64)> {
     let (_, rest) = text.rsplit_once(") ")?;
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();

@@ -1,4 +1,7 @@
-//! `redlatch gate rehearse`: the answer for people.
+//! `redlatch gate rehearse`: formats the result as text for the terminal.
+//!
+//! A rehearsal tests the relay's assumptions about a forge on a scratch repository, with one *trial* for each
+//! assumption.
 
 use redlatch_client::answer::Rehearsed;
 use redlatch_client::escape;
@@ -6,9 +9,9 @@ use redlatch_terminal::output;
 
 /// One row for each assumption. The reasons follow the table, because they can be long.
 pub(crate) fn table(answer: &Rehearsed) -> String {
-    let all = &answer.assumptions;
-    let rows = Vec::from_iter(all.iter().map(|it| vec![it.name.clone(), it.result.clone(), it.text.clone()]));
-    let reasons = all.iter().filter_map(|it| Some(format!("{}: {}\n", it.name, escape::line(it.reason.as_ref()?))));
+    let trials = &answer.assumptions;
+    let rows = Vec::from_iter(trials.iter().map(|it| vec![it.name.clone(), it.result.clone(), it.text.clone()]));
+    let reasons = trials.iter().filter_map(|it| Some(format!("{}: {}\n", it.name, escape::line(it.reason.as_ref()?))));
     format!(
         "{}\n{}cleaned up: {}\n",
         output::table(&["TRIAL", "RESULT", "ASSUMPTION"], &rows),

@@ -1,4 +1,9 @@
-//! The bare repository behind a gate. Refuses repositories whose files could make git read other objects than named.
+//! The bare repository that a git gate protects. The hooks and the gate's service read and move its refs through this
+//! file, and check pushed objects here.
+//!
+//! A repository is refused as *unsafe* if its files could make git read other objects than those that the ids name.
+//! The *quarantine* is the temporary folder in which git keeps the objects of a push until `pre-receive` accepts it.
+//! A *gitlink* is the tree entry of a submodule. A *loose* ref is stored in a file of its own.
 
 use std::ffi::OsString;
 use std::io::ErrorKind::{NotADirectory, NotFound};
@@ -25,7 +30,8 @@ use redlatch_types::records::{RollbackOrderV1, Text};
 use super::update::Landing;
 use super::{installed, pass, pusher};
 
-/// Files that make a repository show other objects than its own, or fewer.
+/// Files that make a repository show other objects than its own, or fewer. Each entry has the file's path, and the
+/// description for the refusal.
 const UNSAFE_FILES: [(&str, &str); 6] = [
     ("info/grafts", "info/grafts"),
     ("shallow", "shallow"),
@@ -35,10 +41,10 @@ const UNSAFE_FILES: [(&str, &str); 6] = [
     ("config.worktree", "a second configuration file"),
 ];
 
-/// Most branches with whose submodules a candidate is compared.
+/// A candidate's submodules are compared with those of at most this many protected branches.
 const COMPARED_BRANCHES_MAX: usize = 64;
 
-/// Most refs of the gate that stay in files of their own.
+/// The gate packs its own refs when more than this many are loose.
 const LOOSE_REFS_MAX: usize = 32;
 
 /// How long git may take to read evidence or a log.
@@ -99,6 +105,7 @@ impl Repository {
             (Some("true"), Some(format)) => ObjectFormat::of_name(format)?,
             _ => return Err(Refused::UnsafeRepository("a work tree").into()),
         };
+        // Each further line is a replace ref, which makes git read one object in place of another.
         if lines.next().is_some() {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
@@ -112,11 +119,11 @@ impl Repository {
         }
         let folder = environment.directory.clone().unwrap_or_else(|| ".".into());
         let mut repository = Repository::open(Path::new(&folder))?;
-        let own = repository.folder.join("objects");
-        if let Some(quarantine) = quarantine(environment, &own)? {
+        let object_store = repository.folder.join("objects");
+        if let Some(quarantine) = quarantine(environment, &object_store)? {
             repository.git = Git::of_directory(&repository.folder)
                 .with("GIT_OBJECT_DIRECTORY", &quarantine)
-                .with("GIT_ALTERNATE_OBJECT_DIRECTORIES", &own);
+                .with("GIT_ALTERNATE_OBJECT_DIRECTORIES", &object_store);
         }
         Ok(repository)
     }
@@ -126,7 +133,8 @@ impl Repository {
         Repository { folder: self.folder.clone(), format: self.format, git: Git::of_directory(&self.folder) }
     }
 
-    /// Checks that a pushed commit exists and matches its id. Returns whether it changes submodules of `old`.
+    /// Checks that a pushed commit exists and matches its id. Returns whether its submodules differ from those of
+    /// `old`.
     pub(crate) fn inspect_commit(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GateError> {
         let (commit, changes_gitlinks) =
             together(|| self.git.commit(new, self.format), || self.git.changes_gitlinks(old, new));
@@ -135,12 +143,13 @@ impl Repository {
 
     /// Checks that the repository has every object that a landing adds, as git does for a push.
     pub(crate) fn check_complete(&self, landing: &Landing) -> Result<(), GateError> {
-        let known = landing.old.as_ref().map_or("--all".to_owned(), ToString::to_string);
-        self.git.run(&["rev-list", "--objects", "--quiet", &landing.new.to_string(), "--not", &known, "--"])?;
+        let present = landing.old.as_ref().map_or("--all".to_owned(), ToString::to_string);
+        self.git.run(&["rev-list", "--objects", "--quiet", &landing.new.to_string(), "--not", &present, "--"])?;
         Ok(())
     }
 
-    /// The id in the file of a ref. `None` if only git can tell, as for a packed or symbolic ref.
+    /// Reads a loose ref from its file, without starting git. Returns `None` if only git can resolve the ref, for
+    /// example a packed or symbolic ref.
     fn loose_head(&self, reference: &str) -> Option<ObjectId> {
         let path = self.folder.join(reference);
         if !is_plain_ref(reference) || path.is_symlink() {
@@ -161,8 +170,9 @@ impl Repository {
         self.inspect_commit(self.default_head().as_ref(), id)
     }
 
-    /// Checks the commit of a candidate. A candidate names no branch, so its submodules pass if they fit the default
-    /// branch or a protected one. Its landing is checked again.
+    /// Checks the commit of a candidate. The push of a candidate does not say on which branch it will land. So its
+    /// submodules pass if they equal those of the default branch, or of a protected branch. The landing checks them
+    /// again.
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         let checked = check_submodules(self.inspect_candidate(id)?, gate).await;
         if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
@@ -171,7 +181,7 @@ impl Repository {
             let protected = refs
                 .iter()
                 .filter(|(name, _)| name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name)));
-            // Lasting branches have shorter names than those for one change.
+            // Compare short names first: long-lived branches tend to have shorter names than branches for one change.
             let mut protected = Vec::from_iter(protected);
             protected.sort_by_key(|(name, _)| name.len());
             let heads = protected.iter().filter_map(|(_, head)| ObjectId::of_bytes(head));
@@ -225,9 +235,9 @@ impl Repository {
     /// repository's other files.
     pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<String, GateError> {
         let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
-        let own: &[&str] = if self.is_shared()? { &[] } else { &["-c", &mode] };
-        let arguments = [own, arguments].concat();
-        // A rollback must not need a temporary file.
+        let mode_option: &[&str] = if self.is_shared()? { &[] } else { &["-c", &mode] };
+        let arguments = [mode_option, arguments].concat();
+        // Passing input needs a temporary file. A rollback has no input, and must work without such a file.
         let output = if input.is_empty() {
             self.git.run(&arguments)
         } else {
@@ -236,7 +246,8 @@ impl Repository {
         Ok(String::from_utf8_lossy(output.trim_ascii_end()).into_owned())
     }
 
-    /// The same repository for the queue and for receipts. New files get their mode as in [`Repository::write`].
+    /// The same repository, in the form that the landing queue and the publisher of receipts use.
+    /// New files get their mode as in [`Repository::write`].
     pub(crate) fn gated(&self) -> Result<GatedRepository, GateError> {
         let mut git = Git::of_directory(&self.folder);
         if !self.is_shared()? {
@@ -263,8 +274,8 @@ impl Repository {
 
     /// Whether git holds the lock of this ref. With reftables, one lock covers all refs.
     fn is_locked(&self, reference: &Text) -> bool {
-        let own = format!("{reference}.lock");
-        [own.as_str(), "reftable/tables.list.lock"].iter().any(|lock| exists(&self.folder.join(lock)))
+        let ref_lock = format!("{reference}.lock");
+        [ref_lock.as_str(), "reftable/tables.list.lock"].iter().any(|lock| exists(&self.folder.join(lock)))
     }
 
     /// Whether the repository's configuration sets the access rights of its files.
@@ -283,10 +294,10 @@ impl Repository {
         Ok(0o600 | (mode & 0o666))
     }
 
-    /// Checks that a landing brings only the commits, trees and lines that its intent lists.
+    /// Checks that a landing adds only the commits, trees and lines that its intent lists.
     ///
     /// # Errors
-    /// [`GateError`] if it brings others, or if git cannot tell.
+    /// [`GateError`] if the landing contains anything else, or if git cannot tell.
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
         let base = base.or_else(|| self.default_head());
@@ -342,13 +353,15 @@ impl redlatch_gate::Repository for Repository {
     }
 
     fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+        // A relay's push goes to a forge, so no process on this machine shows whether it is over.
         if id.is_of_relay() {
             return Pusher::MayStillMove;
         }
         if pusher::liveness(id) == Pusher::Gone {
             return Pusher::Gone;
         }
-        // Keep this order: a push that passed the last hook holds the lock until the ref has moved.
+        // Check the pass before the lock. A push that has already passed the last hook holds the ref's lock until the
+        // ref has moved. Any other push is refused by that hook once its pass has expired.
         let cannot_move_ref = pass::is_expired(&self.folder, id)
             && !self.is_locked(reference)
             && installed::has_transaction_hook(&self.folder);
@@ -363,7 +376,8 @@ impl redlatch_gate::Repository for Repository {
         if pusher::liveness(id) != Pusher::Gone || !has_line(&lock, &hex::encode(new)) {
             return;
         }
-        // If a lock stays, git names it at the next push.
+        // Git also locks `HEAD` if it points to this ref. Errors are ignored: if a lock stays, git reports it at the
+        // next push.
         if has_line("HEAD", &format!("ref: {reference}")) {
             let _ = fs::remove_file(self.folder.join("HEAD.lock"));
         }
@@ -401,12 +415,13 @@ fn refuse_unsafe_files(folder: &Path) -> Result<(), GateError> {
 
 /// Whether a path exists. An unreadable entry counts as existing.
 fn exists(path: &Path) -> bool {
-    let is_none = |error: io::Error| matches!(error.kind(), NotFound | NotADirectory);
-    !fs::symlink_metadata(path).is_err_and(is_none)
+    let is_absent = |error: io::Error| matches!(error.kind(), NotFound | NotADirectory);
+    !fs::symlink_metadata(path).is_err_and(is_absent)
 }
 
 /// Git's quarantine folder for received objects, if there is one. Refuses any other object store.
-fn quarantine(environment: &HookEnvironment, own: &Path) -> Result<Option<PathBuf>, GateError> {
+/// `object_store` is the repository's own folder `objects`.
+fn quarantine(environment: &HookEnvironment, object_store: &Path) -> Result<Option<PathBuf>, GateError> {
     let foreign = || GateError::from(Refused::UnsafeRepository("an object store elsewhere"));
     let Some(named) = &environment.quarantine else {
         return match (&environment.objects, &environment.alternates) {
@@ -417,10 +432,10 @@ fn quarantine(environment: &HookEnvironment, own: &Path) -> Result<Option<PathBu
     let folder = absolute(Path::new(named))?;
     let objects = environment.objects.as_ref().ok_or_else(foreign)?;
     let alternates = environment.alternates.as_ref().ok_or_else(foreign)?;
-    let inside =
-        folder.parent() == Some(own) && folder.file_name().is_some_and(|name| is_quarantine(&name.to_string_lossy()));
-    let same = absolute(Path::new(objects))? == folder && absolute(Path::new(alternates))? == own;
-    if !inside || !same {
+    let is_in_object_store = folder.parent() == Some(object_store)
+        && folder.file_name().is_some_and(|name| is_quarantine(&name.to_string_lossy()));
+    let variables_agree = absolute(Path::new(objects))? == folder && absolute(Path::new(alternates))? == object_store;
+    if !is_in_object_store || !variables_agree {
         return Err(foreign());
     }
     refuse_alternates(&folder)?;

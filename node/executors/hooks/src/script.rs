@@ -8,7 +8,8 @@ use redlatch_gate::GateError;
 
 use super::installed::{MARK, POST_RECEIVE, TRANSACTION, is_same};
 
-/// Reads a hook's input up to the first branch or tag. Without one, the hook ends before it starts the program.
+/// Reads a hook's input up to the first line about a branch or tag. If there is no such line, the hook ends without
+/// starting redlatch.
 const FIND_BRANCH: &str = "while read -r line; do\n    \
         case $line in *\" refs/heads/\"* | *\" refs/tags/\"*) break ;; esac\n\
     done\n\
@@ -21,11 +22,12 @@ const FIND_BRANCH: &str = "while read -r line; do\n    \
 /// # Errors
 /// [`GateError`] if a path is not valid Unicode.
 pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String, GateError> {
+    // Git calls `reference-transaction` in several phases. Only in `prepared` can the hook still refuse the move.
     let condition = match hook {
         TRANSACTION => "[ \"$1\" = prepared ] || exit 0\n",
         _ => "",
     };
-    // These two hooks only need to know whether a push has such a ref.
+    // These two hooks only need to know whether the push changes a branch or tag, so they get only the first such line.
     let (filter, start) = match hook {
         TRANSACTION | POST_RECEIVE => (FIND_BRANCH, r#"printf "%s\n" "$line" |"#),
         _ => ("", "exec"),
@@ -85,14 +87,15 @@ pub(super) fn program() -> Result<PathBuf, GateError> {
 
 /// The paths that the program name on the command line may refer to.
 fn called_as() -> Vec<PathBuf> {
-    let Some(word) = std::env::args_os().next().map(PathBuf::from) else {
+    let Some(called_name) = std::env::args_os().next().map(PathBuf::from) else {
         return Vec::new();
     };
-    let places = if word.components().count() > 1 {
-        vec![word]
+    // A name with a slash is a path. The shell looks a bare name up in the PATH.
+    let places = if called_name.components().count() > 1 {
+        vec![called_name]
     } else {
         let path = environment::variable("PATH").unwrap_or_default();
-        std::env::split_paths(&path).map(|folder| folder.join(&word)).collect()
+        std::env::split_paths(&path).map(|folder| folder.join(&called_name)).collect()
     };
     let absolute = places.iter().map(std::path::absolute);
     absolute.filter_map(Result::ok).collect()

@@ -5,7 +5,8 @@
 //!   pre-receive ── configuration, refs, push options ──▶ socket in the state folder ──▶ gate watch ──▶ nodes
 //! ```
 //!
-//! The service only confirms. After any other answer, or none, the hook makes all checks itself.
+//! The hook's message is called the *question*. The service either confirms the push, or closes the connection without
+//! an answer. It never refuses a push: without a confirmation, the hook makes all checks itself.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -35,21 +36,23 @@ const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, Ac
 const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
 /// The kinds of subjects that may push candidates.
 const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
-/// The socket in the state folder. Another format of the question needs another name.
+/// The socket in the state folder. Rename it if the format of the question changes.
 const SOCKET: &str = "senders.socket";
 /// The service's only answer.
 const CONFIRMED: [u8; 9] = *b"confirmed";
 /// How long the hook waits for the service, and the service for the nodes. Each of the service's three calls can wait a
 /// quarter of a second for a silent node.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The service reads no question of this many bytes.
+/// The service ignores a question of this many bytes or more.
 const QUESTION_BYTES_MAX: u64 = 4 * STDIN_BYTES_MAX;
 
-/// A gate with its connections, and the digests of its files.
+/// A loaded gate with its connections, kept for reuse, and the digests of the files from which it was loaded. The gate
+/// is loaded again when a digest changes.
 pub(super) type KeptGate = (LoadedGate, Vec<Option<Digest>>);
 
 /// Checks that the client may push this kind of ref to this repository. A majority of the nodes must confirm its
-/// enrolment. `subjects` keeps their answer for the other refs of this push. A landing names no client, so it fails.
+/// enrolment. `subjects` caches the nodes' list of subjects for the other refs of this push. The check always fails
+/// for a landing, because a landing carries no signed statement of its client.
 pub(super) async fn check(
     configured: &mut LoadedGate,
     request: &Push,
@@ -64,30 +67,31 @@ pub(super) async fn check(
     let identity = configured.gate.identity().clone();
     let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
     let record = signed.record();
-    let is_about_this = signed.scope().organism_id == identity.organism
+    let is_about_this_push = signed.scope().organism_id == identity.organism
         && record.repository == identity.repository
         && record.object.0 == object.bytes();
     // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
     let stored_subject = configured.stored_subjects().holder(signed.key());
     let is_revoked = stored_subject.is_some_and(|it| it.revoked_at_optional.is_some());
-    if !is_about_this || is_revoked {
+    if !is_about_this_push || is_revoked {
         return Err(Refused::ClientNotEnrolled.into());
     }
     let subjects = match subjects {
-        Some(known) => known,
+        Some(cached) => cached,
         None => subjects.insert(configured.subjects().await?),
     };
     let client_subject = enrolled(subjects, signed.key(), senders, &identity.repository);
     client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
 }
 
-/// Whether the service confirms all senders of this push, and that no earlier push or rollback is open.
+/// Asks the service, on behalf of the hook. Returns `true` if the service confirms all senders of this push. For a push
+/// with a candidate, the service also confirms that no earlier claim or rollback is open.
 pub(super) async fn are_confirmed(config: &Path, stdin: &[u8], options: &[String]) -> bool {
     let ask = async {
         let folder = File::open(config::read(config).ok()?.state).ok()?;
         let mut stream = UnixStream::connect(socket_in(&folder)).await.ok()?;
         let config = config.canonicalize().ok()?;
-        // None of these parts can contain a zero byte.
+        // A zero byte separates the parts, because no part can contain that byte.
         let mut parts = vec![config.as_os_str().as_bytes(), stdin];
         parts.extend(options.iter().map(String::as_bytes));
         stream.write_all(&parts.join(&0)).await.ok()?;
@@ -99,7 +103,8 @@ pub(super) async fn are_confirmed(config: &Path, stdin: &[u8], options: &[String
     world::timeout(TIMEOUT, ask).await.ok().flatten() == Some(CONFIRMED)
 }
 
-/// Answers one hook at a time. It has a thread of its own, so that it delays no rollback. Never returns.
+/// The service's side: answers one hook at a time. It runs on a thread of its own, so that it delays no rollback. Never
+/// returns.
 pub(super) async fn serve(config: PathBuf, state: PathBuf, format: ObjectFormat) {
     on_own_thread(async move || {
         if let Err(error) = answer_hooks(&config, &state, format).await {
@@ -131,7 +136,7 @@ async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::
     }
 }
 
-/// Answers one hook. Returns the gate for the next one, unless something has failed.
+/// Answers one hook. Returns the loaded gate, so that the next answer can reuse it, or `None` if something has failed.
 async fn answer(
     mut stream: UnixStream,
     kept: Option<KeptGate>,
@@ -140,6 +145,7 @@ async fn answer(
 ) -> Option<KeptGate> {
     let mut question = Vec::new();
     let mut limited = (&mut stream).take(QUESTION_BYTES_MAX);
+    // A question that uses up the limit may have been cut off, so it gets no answer.
     limited.read_to_end(&mut question).await.ok().filter(|_| limited.limit() > 0)?;
     let requests = parse(&question, config, format)?;
     let digests = file_digests(config).ok()?;
@@ -170,7 +176,8 @@ async fn next_hook(listener: &UnixListener) -> UnixStream {
     }
 }
 
-/// The requests of a push. `None` if its hook has another configuration than this service.
+/// Parses a question into the requests of its push. Returns `None` if the question is invalid, or if the hook uses
+/// another configuration file than this service.
 fn parse(question: &[u8], config: &Path, format: ObjectFormat) -> Option<Vec<Push>> {
     let mut parts = question.split(|byte| *byte == 0);
     if parts.next()? != config.canonicalize().ok()?.as_os_str().as_bytes() {
@@ -181,7 +188,8 @@ fn parse(question: &[u8], config: &Path, format: ObjectFormat) -> Option<Vec<Pus
     update::requests(updates, &options?).ok()
 }
 
-/// Asks the nodes what the hook would ask them. Keeps no answer for a later push.
+/// Whether the service can confirm this push. Asks the nodes what the hook would ask them, and caches none of their
+/// answers for a later push.
 async fn confirms(configured: &mut LoadedGate, requests: &[Push]) -> Result<bool, GateError> {
     configured.gate.catch_up().await?;
     let mut subjects = None;
@@ -197,7 +205,8 @@ pub(super) async fn has_nothing_to_settle(configured: &LoadedGate) -> bool {
     configured.is_settled() && configured.gate.rollbacks().await.is_ok_and(|it| it.is_empty())
 }
 
-/// A short path of the socket in an open folder. The kernel limits such a path to 107 bytes.
+/// The socket's path by way of the open folder's file descriptor. This path is always short enough: Linux limits the
+/// path of a socket to 107 bytes.
 fn socket_in(folder: &File) -> String {
     format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd())
 }

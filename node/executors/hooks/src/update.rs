@@ -1,5 +1,9 @@
-//! Parses what a push asks for: new refs of candidates and evidence, one move of a branch, or one new tag. Unless
-//! its refs are unprotected, everything else is refused.
+//! Parses what a push asks for: new refs of candidates and evidence, one move of a branch, or one new tag. Any other
+//! push is refused, unless all its refs are unprotected (*free*).
+//!
+//! The input is the hook's standard input and the push options. The option of a landing names its intent. For a
+//! candidate, evidence or a log, the option carries a *statement*: a record, signed by the client, that names the
+//! pushed object.
 
 use std::collections::BTreeMap;
 
@@ -89,12 +93,13 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
 /// statement. Any other push changes one ref. The push is accepted or refused as a whole.
 pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<Push>, Refused> {
     let statements: Vec<&String> = options.iter().filter(|it| it.starts_with(CANDIDATE_OPTION)).collect();
-    let is_stored =
+    let only_stores_object =
         |it: &Update| [CANDIDATES, EVIDENCE, LOGS].iter().any(|kind| it.reference.as_str().starts_with(kind));
-    if statements.len() < 2 || updates.is_empty() || !updates.iter().all(is_stored) {
+    if statements.len() < 2 || updates.is_empty() || !updates.iter().all(only_stores_object) {
         return Ok(vec![classify(updates, options)?]);
     }
-    // Git leaves out the refs that exist already, so the order tells nothing. The hook checks the signatures.
+    // Match each statement to its ref by the object id. Matching by position would fail, because git leaves out the
+    // refs that exist already. The signatures are not checked here: the hook checks them later.
     let object_of = |option: &String| {
         let envelope = signed_sender(None, std::slice::from_ref(option)).ok()?;
         Some(CandidatePushV1::from_canonical(&envelope.body.0).ok()?.object.0)
@@ -102,8 +107,8 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
     let statements: BTreeMap<Vec<u8>, &String> =
         statements.into_iter().filter_map(|it| Some((object_of(it)?, it))).collect();
     let request = |update: Update| {
-        let own = update.new.as_ref().and_then(|it| statements.get(it.bytes()));
-        let own_options = match own {
+        let own_statement = update.new.as_ref().and_then(|it| statements.get(it.bytes()));
+        let own_options = match own_statement {
             Some(&statement) => std::slice::from_ref(statement),
             None => &[],
         };
@@ -112,13 +117,13 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
     updates.into_iter().map(request).collect()
 }
 
-/// What a push of one ref asks for.
+/// What a push of one ref asks for. Refuses a push of several refs.
 fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refused> {
     let last = updates.pop().ok_or(Refused::MalformedPush)?;
     let others = updates.len();
     if others > 0 {
-        let is_own = |it: &Update| it.reference.as_str().starts_with("refs/redlatch/");
-        let mixed = updates.iter().any(|it| is_own(it) != is_own(&last));
+        let is_redlatch_ref = |it: &Update| it.reference.as_str().starts_with("refs/redlatch/");
+        let mixed = updates.iter().any(|it| is_redlatch_ref(it) != is_redlatch_ref(&last));
         return Err(if mixed { Refused::MixedPush } else { Refused::TooManyRefs(others + 1) });
     }
     let Some(new) = last.new.clone() else {
@@ -143,6 +148,7 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
         return Ok(Push::Log(new, digest, client));
     }
     let is_tag = reference.starts_with(TAGS);
+    // A tag can only be created, never moved, and only with an intent.
     if is_tag && (last.old.is_some() || option(options, INTENT_OPTION)?.is_none()) {
         return Err(Refused::Tag);
     }
@@ -156,13 +162,15 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
     Ok(Push::Landing(landing, intent))
 }
 
-/// Whether a push changes only refs that none of these protections covers.
+/// Whether a push changes only refs that none of these protections covers. A ref whose name looks like an object id is
+/// never free.
 pub(crate) fn is_free(updates: &[Update], protections: &[ProtectionV1]) -> bool {
     let is_free = |name: &str| !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name));
     !updates.is_empty() && !protections.is_empty() && updates.iter().all(|it| is_free(it.reference.as_str()))
 }
 
-/// The signed statement of the client that creates a candidate or evidence ref.
+/// The signed statement of the client that creates the ref of a candidate, evidence or a log. `old` is the ref's
+/// current object. It must be `None`, because such a ref never moves.
 fn signed_sender(old: Option<&ObjectId>, options: &[String]) -> Result<Box<Envelope>, Refused> {
     if old.is_some() {
         return Err(Refused::CandidateMoved);

@@ -1,11 +1,14 @@
 //! `redlatch gate watch`: the gate's service on the repository's host. It carries out rollbacks without waiting for a
-//! push, carries the landing queue, and publishes receipts.
+//! push, advances the landing queue, and publishes receipts.
 //!
 //! ```text
 //!   each second with a new entry ─▶ rollbacks ordered? ─▶ roll back, report
 //!   every minute ─▶ open claims of killed pushes, roster changes; `guard` probes whether git asks the gate
 //!   SIGHUP ─▶ read configuration, keys and certificates again      SIGTERM ─▶ finish the current step, then stop
 //! ```
+//!
+//! The service works in *rounds*. Each round asks the nodes for ordered rollbacks. A *full* round, once a minute, also
+//! follows the roster, and settles open claims by reporting their outcomes.
 //!
 //! The service locks the gate's state only while it has something to do, so pushes can go on.
 
@@ -34,12 +37,12 @@ use super::senders;
 
 /// Pause between two questions to the nodes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the nodes may delay their answers while the journal gets no entry.
+/// How long the nodes may hold back their answer to wait for a new journal entry.
 const IDLE_WAIT: Duration = Duration::from_secs(4);
 /// How often a round checks everything, even if no rollback is ordered.
 const FULL_ROUND_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Checks for open work: settled, or failed and tried again. Labels: `result`.
+/// Rounds that looked for open claims and rollbacks. A failed round is retried. Labels: `result`.
 const ROUNDS: CounterName = CounterName::new("redlatch_gate_rounds_total");
 /// Claims of landings without an outcome.
 const CLAIMS: GaugeName = GaugeName::new("redlatch_gate_claims_open_count");
@@ -72,6 +75,7 @@ struct Watch<'a> {
     repository: &'a Path,
     configured: LoadedGate,
     metrics: Metrics,
+    /// The readiness condition that a majority of the nodes answers.
     nodes: Condition,
     certificate: CertificateStatus,
     build_alarm: BuildAlarm,
@@ -88,15 +92,16 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let shell = Shell::new()?;
     let configured = LoadedGate::open(config).await?;
     let Repository { folder, format, .. } = Repository::open(repository)?;
-    let hooks = senders::serve(config.to_owned(), configured.state.clone(), format);
+    let hook_server = senders::serve(config.to_owned(), configured.state.clone(), format);
     for watched in [&configured.state, &folder] {
         redlatch_service::diagnostics::disk::watch(&shell.diagnostics, watched);
     }
     let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
-    let open = move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
+    let open_repository =
+        move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let name = &configured.gate.identity().repository;
     let faults = Faults::default();
-    let queue = carry_and_report(config.to_owned(), name.clone(), faults.clone(), open, stopped);
+    let queue = carry_and_report(config.to_owned(), name.clone(), faults.clone(), open_repository, stopped);
     let diagnostics = &shell.diagnostics;
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(diagnostics, name.to_string(), faults);
@@ -120,7 +125,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
             biased;
             () = queue => {}
             () = rounds => {}
-            () = hooks => {}
+            () = hook_server => {}
             never = probes => match never {},
         }
         // Fails only if there is no supervisor.
@@ -154,8 +159,9 @@ impl Watch<'_> {
         }
     }
 
-    /// Rolls back what a stop has ordered. A full round also settles open claims. Returns `None` if it was not a full
-    /// round and there was nothing to roll back.
+    /// Rolls back what a stop has ordered. The round is full if `until_full`, the time until the next full round, is
+    /// zero. A full round also settles open claims. Returns the work that is still pending, or `None` if the round was
+    /// not full and there was nothing to roll back.
     async fn round(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
         let is_full = until_full.is_zero();
         if is_full {
@@ -163,27 +169,29 @@ impl Watch<'_> {
             let _ = self.configured.gate.follow().await;
         }
         let gate = &self.configured.gate;
-        // Opening starts git, so a round without work skips it. After an error, each round checks the repository.
-        let is_checked = is_full || !self.last_error.is_empty();
-        let opened = is_checked.then(|| Repository::open(self.repository)).transpose()?;
-        let wait = if is_checked { Duration::ZERO } else { until_full.min(IDLE_WAIT) };
-        let open = tokio::select! {
+        // Opening the repository checks that it is safe, but starts git. So a round without work opens it only if the
+        // round is full, or if the previous round has failed.
+        let checks_repository = is_full || !self.last_error.is_empty();
+        let opened = checks_repository.then(|| Repository::open(self.repository)).transpose()?;
+        let wait = if checks_repository { Duration::ZERO } else { until_full.min(IDLE_WAIT) };
+        let open_rollbacks = tokio::select! {
             biased;
-            open = gate.wait_for_rollbacks(wait) => open?,
-            // The caller's handle sees the signal too, so a full round follows at once.
-            true = shell.wait_for_hangup(wait), if !is_checked => return Ok(None),
+            listed = gate.wait_for_rollbacks(wait) => listed?,
+            // SIGHUP ends the wait. The caller sees the signal too, so it reloads, and starts a full round at once.
+            true = shell.wait_for_hangup(wait), if !checks_repository => return Ok(None),
         };
-        self.metrics.rollbacks.set(open.len());
+        self.metrics.rollbacks.set(open_rollbacks.len());
         self.nodes.met();
-        if !is_full && open.is_empty() {
+        if !is_full && open_rollbacks.is_empty() {
             return Ok(None);
         }
         let repository = opened.map_or_else(|| Repository::open(self.repository), Ok)?;
-        if !is_full && !is_due(&repository, &open)? {
+        if !is_full && !is_due(&repository, &open_rollbacks)? {
             return Ok(None);
         }
         let state = self.configured.state(gate.bounds().deadline).await?;
         let mut pending = reconcile(gate, &repository, &state).await?;
+        // The journal may have claims that the gate's state has lost, for example after a restore of its disk.
         pending.claims += settle_unstored(gate, &repository, &state).await?;
         if pending.claims == 0 {
             self.configured.note_settled(&state);

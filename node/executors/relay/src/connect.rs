@@ -1,9 +1,16 @@
-//! `redlatch gate connect` and `gate check` for a forge: set the protection, and try it.
+//! `redlatch gate connect` and `gate check` for a forge. `connect` sets the forge's rules, so that only the relay can
+//! move protected refs, and tests them. `check` repeats the tests later.
 //!
 //! ```text
 //!   look ▸ ask ▸ admit the relay ▸ try refs/redlatch/ ▸ set the rules ▸ try them ▸ forge.toml
 //!                └──────────────── a failure restores what these steps changed
 //! ```
+//!
+//! The *protection* is the journal's list of the refs to protect. A *rule* is a setting on the forge that enforces it.
+//! A
+//! *fence* is a helper branch that makes delayed pushes fail. Observing the rules gives two texts, which are empty if
+//! all is well: the `weakness` says how others could move a protected ref, and `unknown` says what the relay cannot
+//! see.
 
 mod access;
 mod disconnect;
@@ -34,7 +41,7 @@ use undo::{UndoLog, UndoStep};
 /// Largest file with a token or a public key, in bytes.
 const FILE_BYTES_MAX: u64 = 16 * 1024;
 
-/// How a gate leaves a repository that no longer exists.
+/// The hint for disconnecting a gate from a repository that has been deleted.
 const IF_DELETED: &str =
     "if the repository is deleted, delete forge.toml and forge-undo.json beside the git gate's file";
 
@@ -77,13 +84,15 @@ fn usage(text: impl Into<String>) -> Failure {
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {
-    // The file may be a pipe.
+    // The file may be a pipe, which has no size. So limit the read instead.
     let read =
         std::fs::File::open(path).and_then(|it| std::io::read_to_string(std::io::Read::take(it, FILE_BYTES_MAX)));
     Ok(read.map_err(FileError::io("read", path))?)
 }
 
 impl Connect {
+    /// Builds the forge's settings from the options. Keeps what an earlier `connect` has recorded about the rules.
+    /// `gate` is the path of the gate's configuration file.
     fn config(&self, gate: &Path) -> Result<ForgeConfig, Failure> {
         let absolute =
             |path: &Option<PathBuf>| path.as_deref().and_then(|it| std::path::absolute(it).ok()).unwrap_or_default();
@@ -116,14 +125,15 @@ impl Connect {
         }
         let admin = administrator(&config, &self.admin_token_file)?;
         let loaded = LoadedGate::open(gate).await?;
-        // Below its feature level this fails, before anything on the forge has changed.
+        // Only the protection is needed, so the survey gets no refs. If the journal's feature level is too low for a
+        // survey, this fails before anything on the forge has changed.
         let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
         let clone = loaded.state.join(Store::FOLDER);
         let log = UndoLog::beside(gate)?;
         let is_clone_new = previous.is_none() && !clone.exists();
         let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(self.yes).await;
         if result.is_err() && is_clone_new {
-            // The failure may have come before the clone.
+            // Ignore an error: the run may have failed before it created the clone.
             let _ = std::fs::remove_dir_all(clone);
         }
         result
@@ -132,8 +142,10 @@ impl Connect {
 
 /// One run of `gate connect`.
 struct Connection<'a> {
+    /// The gate's configuration file.
     gate: &'a Path,
     loaded: LoadedGate,
+    /// The forge's API, with the administrator's token.
     admin: Arc<Api>,
     config: ForgeConfig,
     /// The settings of a gate that is connected already.
@@ -150,22 +162,25 @@ impl Connection<'_> {
         let Err(failure) = self.change(key).await else {
             return Ok(());
         };
-        // Without a list of refs, a connected gate must assume that the fences are in use.
-        let has_fences = refs.map_or(self.previous.is_some(), |all| all.keys().any(|it| it.starts_with(FENCES)));
-        match self.undo(has_fences).await.and_then(|()| log_before.save()) {
+        // The change has failed, so undo it. Fences that existed before this run must stay. If the refs could not be
+        // listed, assume that an already connected gate has fences.
+        let had_fences = refs.map_or(self.previous.is_some(), |all| all.keys().any(|it| it.starts_with(FENCES)));
+        match self.undo(had_fences).await.and_then(|()| log_before.save()) {
             Ok(()) => note("the settings of the forge are as before"),
-            Err(second) => note(&format!(
+            Err(undo_failure) => note(&format!(
                 "cannot undo the changes: {}; run this command again, or redlatch gate disconnect",
-                second.text
+                undo_failure.text
             )),
         }
         Err(failure.into())
     }
 
-    /// Reads the forge, and prints the plan. Returns the deploy key to add, and the refs if git can read them yet.
+    /// Reads the forge, and prints the plan. Returns the deploy key to add, and the branches and tags. The
+    /// latter are `None` if git has no access yet.
     async fn look(&mut self) -> Result<(Option<String>, Option<Refs>), Failure> {
         let config = &mut self.config;
         let admin = &self.admin;
+        // The empty path is the repository itself.
         let repository = admin.get("").await?;
         access::identify(config, admin).await?;
         check_administrator(&repository)?;
@@ -188,11 +203,11 @@ impl Connection<'_> {
         }
         let existing = ExistingRules::read(admin, config, &self.protection, &refs.clone().unwrap_or_default()).await?;
         existing.warnings().for_each(|it| note(&it));
-        let broad =
+        let broad_rules =
             changes.obstacles.iter().map(|it| format!("the forge's rule {it} lets others move a protected ref"));
-        let mut obstacles = Vec::from_iter(broad);
+        let mut obstacles = Vec::from_iter(broad_rules);
         match existing.refusal() {
-            // The protection of a connected repository must always be repairable.
+            // Only warn if the gate is connected already: it must always be possible to repair its protection.
             Some(text) if self.previous.is_some() => note(&format!("warning: {text}")),
             refusal => obstacles.extend(refusal),
         }
@@ -206,6 +221,7 @@ impl Connection<'_> {
         Ok((key, refs))
     }
 
+    /// Gives the relay access, sets and tests the rules, and saves the settings. `key` is the deploy key to add.
     async fn change(&mut self, key: Option<String>) -> Result<(), Failure> {
         if let Some(key) = key {
             self.config.deploy_key_id = access::add_key(&self.config, &self.admin, &key, &mut self.log).await?;
@@ -217,11 +233,12 @@ impl Connection<'_> {
         fail_if_broken(store.broken_storage()?)?;
         protect(&mut self.config, &self.admin, &self.protection, &mut self.log, self.previous.is_some()).await?;
         if self.previous.is_some() {
-            // A running relay would take the new rules for weakened ones.
+            // Save at once. With the old settings, a running relay would mistake the new rules for weakened ones.
             save(&self.config, self.gate)?;
         }
         fail_if_broken(store.broken_protection()?)?;
         let is_token_used = ["https:", "file:"].iter().any(|it| self.config.url.starts_with(it));
+        // If git logs in with a token, push a test fence with the administrator's token. The forge must refuse that.
         if is_token_used && !self.config.has_deploy_key() && store.for_api(Arc::clone(&self.admin)).try_fence().is_ok()
         {
             fail_if_broken(Some("an administrator can still push to a protected branch".to_owned()))?;
@@ -238,11 +255,11 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// Restores the forge and `forge.toml` after a failure.
-    async fn undo(&mut self, has_fences: bool) -> Result<(), Failure> {
+    /// Restores the forge and `forge.toml` after a failure. `had_fences` says whether fences existed before this run.
+    async fn undo(&mut self, had_fences: bool) -> Result<(), Failure> {
         let has_set_rules = self.log.recent.iter().any(|it| matches!(it, UndoStep::Rule { .. }));
         let remove_new_fences = || {
-            if has_set_rules && !has_fences {
+            if has_set_rules && !had_fences {
                 remove_fences(&self.loaded, &self.admin);
             }
         };
@@ -254,7 +271,8 @@ impl Connection<'_> {
             && let Some(previous) = &mut self.previous
             && previous.project == self.config.project
         {
-            // A restored rule has a new time of its last change.
+            // Restoring a rule updates the time of its last change. Record the new times, because the relay compares
+            // them.
             let restored = rules::changes(&self.admin, previous, &rules::connected(previous, &self.protection)).await?;
             previous.rules.extend(restored.holding);
             save(previous, self.gate)?;
@@ -263,7 +281,8 @@ impl Connection<'_> {
     }
 }
 
-/// Sets the rules, reads them back, and notes them in the settings.
+/// Sets the rules on the forge, reads them back, and records them in `config`. `is_connected` says whether the gate was
+/// connected before this run.
 async fn protect(
     config: &mut ForgeConfig,
     admin: &Api,
@@ -286,7 +305,8 @@ async fn protect(
         log.record(UndoStep::Rule { title: title.clone(), before: found })?;
         rules::restore(admin, &title, &Value::Null).await?;
     }
-    // The test must not disturb a relay that relies on the rulesets.
+    // The test `hides_bypass_changes` edits a ruleset for a moment. Skip it if a relay may already rely on the
+    // rulesets.
     let is_in_use = changes.holding.keys().any(|it| !log.has_added(it)) || is_connected;
     if config.kind == Kind::Github && !is_in_use {
         config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
@@ -302,17 +322,18 @@ fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<Api>, Fa
     Api::new(config, Token::Given(read_text(token_file)?)).map(Arc::new)
 }
 
-/// Refuses a token of which the forge says that it cannot change the repository.
+/// Fails if the forge says that the token belongs to no administrator, or that the repository is archived.
 fn check_administrator(repository: &Value) -> Result<(), Failure> {
     let rights = &repository["permissions"];
     let refused = |text| Err(Failure::new(ExitCode::Refused, text));
-    // GitHub shows no right at all for an App.
+    // For an App, GitHub shows no rights at all, not even `pull`. So `admin: false` proves something only with `pull`.
     if rights["admin"] == false && rights["pull"] == true {
         return refused("the token in --admin-token-file belongs to no administrator of the repository");
     }
     if repository["archived"] == true { refused("the repository is archived: unarchive it first") } else { Ok(()) }
 }
 
+/// Asks the user to type `word`, unless `--yes` has already confirmed.
 fn confirm(is_confirmed: bool, word: &str) -> Result<(), redlatch_client::Failure> {
     if !is_confirmed {
         screen::check_terminal()?;
@@ -327,7 +348,8 @@ fn open_store(loaded: &LoadedGate, api: Arc<Api>) -> Result<Store, GateError> {
     Store::open(api, &loaded.state, loaded.gate.identity().organism)
 }
 
-/// Runs git as the administrator, or else as the relay. Each of the two may lack access to the contents.
+/// Runs git as the administrator, and if that fails, as the relay. Either login may lack access to the repository's
+/// contents.
 fn with_either_login<T>(
     loaded: &LoadedGate,
     admin: &Arc<Api>,
@@ -355,7 +377,7 @@ fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What the command will do, for people.
+/// The text that tells the user what the command will change.
 fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds_key: bool) -> String {
     let pusher = match (config.app_id, config.has_deploy_key()) {
         (0, false) => format!("the account {}", redlatch_client::escape::value(&config.account)),
@@ -424,6 +446,7 @@ pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Fail
     Ok(())
 }
 
+/// Fails if the rules are weak, or if persons have chosen other protected refs since the last `connect`.
 fn check_observed(weakness: &str, unknown: &str) -> Result<(), Failure> {
     fail_if_broken((!weakness.is_empty()).then(|| weakness.to_owned()))?;
     fail_if_broken((unknown == rules::OUTDATED).then(|| unknown.to_owned()))
@@ -443,10 +466,10 @@ pub(crate) async fn report(
     weakness: &str,
     unknown: &str,
 ) -> Result<(), GateError> {
-    let described = loaded.gate.report_survey(survey, |report| {
+    let reported = loaded.gate.report_survey(survey, |report| {
         report.is_relay = true;
         report.weakness = Text::lossy(weakness);
         report.unknown = Text::lossy(unknown);
     });
-    described.await
+    reported.await
 }

@@ -9,6 +9,9 @@
 //!
 //! Each repository has threads of its own, so a slow forge delays no other. Nothing that only informs people delays a
 //! landing or a rollback. With many repositories, [`Pace`] lengthens the pauses. The threads of a disconnected gate idle.
+//!
+//! A *survey* compares the forge's refs with the journal. A *weakness* is a flaw in the forge's rules that lets others
+//! move a protected ref. To *fence off* a push is to move a helper branch, so that the push fails if it arrives late.
 
 mod requests;
 
@@ -57,7 +60,7 @@ const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
 /// Labels: `repository`.
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 
-/// One repository.
+/// What the loops of one repository share.
 #[derive(Clone)]
 struct RepositoryContext {
     config: PathBuf,
@@ -78,17 +81,18 @@ struct RepositoryContext {
 /// What the relay has last seen of a repository.
 #[derive(Default)]
 struct Observation {
+    /// The protected refs that have moved without the relay.
     moved: Vec<LandPayload>,
-    /// The moves that the sentinel has.
+    /// The moves that have been reported to the sentinel.
     signalled: Vec<LandPayload>,
     /// Why others can move a protected ref. Empty if they cannot.
     weakness: String,
-    /// What is unknown of the protection. `None` if the rules are to be read again.
+    /// What the relay cannot find out about the protection. `None` makes the next survey read the rules again.
     unknown: Option<String>,
     /// Why the rules could not be read.
     fault: Option<ApiError>,
     unused: UnusedRefs,
-    /// When the logs could last not be archived.
+    /// When archiving the logs has last failed.
     archive_failed: Option<Monotonic>,
     /// When the rules were read.
     rules_read: Option<Monotonic>,
@@ -99,13 +103,15 @@ struct Observation {
 }
 
 impl Observation {
-    /// Depends only on the forge's answers, so an outage of the nodes raises no alert about a drift.
+    /// Whether the forge answers, and its rules protect the right refs. This depends only on the forge's answers, so an
+    /// outage of the nodes raises no alert about a drift.
     fn is_protected(&self) -> bool {
         let is_outdated = self.unknown.as_deref() == Some(rules::OUTDATED);
         self.weakness.is_empty() && self.fault.is_none() && !self.is_unreached && !is_outdated
     }
 
-    /// Whether the API accepts the relay. A rate limit is no refusal.
+    /// Fails if the API has rejected the relay's token, or if the repository has moved. Other faults, such as a rate
+    /// limit, are not errors here.
     fn login(&self) -> Result<(), String> {
         match &self.fault {
             Some(it @ (ApiError::Unauthorized(_) | ApiError::Moved)) => Err(format!("cannot use the API: {it}")),
@@ -135,6 +141,7 @@ fn unconnected() -> Failure {
     Failure::new(ExitCode::Usage, "no git gate with a forge was found").hint("run redlatch gate connect first")
 }
 
+/// Runs the service. `find` lists the configuration files of the gates, and is called again and again to find new ones.
 async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
     let shell = Shell::new()?;
     let stopped = world::stop_signal();
@@ -172,6 +179,7 @@ impl Gates {
     async fn add(&mut self, config: &Path) -> Result<Option<String>, Failure> {
         let api = ForgeConfig::beside(config)?.ok_or_else(unconnected)?.open()?;
         let open = || LoadedGate::open(config);
+        // The three loops that have a thread each get their own copy of the gate. The other two share `loaded`.
         let loaded = open().await?;
         let of_landings = open().await?;
         let of_forge = open().await?;
@@ -187,10 +195,11 @@ impl Gates {
             faults: Faults::default(),
             fetching: Arc::default(),
         };
-        let mut own = served.clone();
+        let mut pulls_context = served.clone();
         let runtime = Handle::current();
         let ended = self.shell.ended();
-        let follow = move || _ = runtime.block_on(select(pin!(ended), pin!(own.follow_pull_requests(of_pulls))));
+        let follow =
+            move || _ = runtime.block_on(select(pin!(ended), pin!(pulls_context.follow_pull_requests(of_pulls))));
         self.loops.push(world::blocking(follow).boxed_local());
         for (is_landing, loaded) in [(true, of_landings), (false, of_forge)] {
             let served = served.clone();
@@ -253,7 +262,7 @@ impl RepositoryContext {
         self.diagnostics.metrics.gauge(name, help, &[("repository", &self.name)])
     }
 
-    /// Runs one of the two loops until the service ends.
+    /// Runs a loop until the service ends: `land` if `is_landing`, and otherwise `observe`.
     async fn run(mut self, is_landing: bool, loaded: LoadedGate, rounds: Rounds) {
         if is_landing {
             self.land(loaded, rounds).await
@@ -266,16 +275,16 @@ impl RepositoryContext {
         }
     }
 
-    /// Probes the right to push. The survey of the refs shows whether the relay can fetch.
+    /// Regularly tests that the relay may still push. Fetching needs no such test, because each survey reads the refs.
     async fn probe_access(mut self, loaded: Arc<LoadedGate>) {
         let mut pause = Faults::RETRY_PAUSE;
         loop {
             world::sleep(pause).await;
             until_connected(self.config.clone()).await;
             self.reload();
-            let own = self.clone();
+            let context = self.clone();
             let loaded = Arc::clone(&loaded);
-            let probe = move || own.store(&loaded).map_or_else(|_| Err("cannot fetch".to_owned()), |it| it.probe());
+            let probe = move || context.store(&loaded).map_or_else(|_| Err("cannot fetch".to_owned()), |it| it.probe());
             self.faults.note(&self.name, Probe::Git, world::blocking(probe).await);
             pause = self.faults.pause(self.pace.repositories());
         }
@@ -317,6 +326,7 @@ impl RepositoryContext {
         Store::open(Arc::clone(&self.api), &loaded.state, loaded.gate.identity().organism)
     }
 
+    /// The loop that lands, rolls back and reports outcomes.
     async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
         let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
         let mut is_idle = false;
@@ -336,17 +346,20 @@ impl RepositoryContext {
         rounds.repeat(loaded, round).await;
     }
 
+    /// One round of `land`. `is_idle` says that the previous round has left no open claim. Then this round does nothing
+    /// unless the journal has work for the gate.
     async fn round(&self, loaded: &mut LoadedGate, is_idle: bool) -> Result<PendingWork, GateError> {
         if is_idle && !loaded.gate.has_work().await? {
             return Ok(PendingWork::default());
         }
         let mut store = self.store(loaded)?;
         let state = loaded.state(loaded.gate.bounds().deadline).await?;
-        // `gate disconnect` ends the connection while it has locked the state.
+        // Check again under the state's lock, because `gate disconnect` ends the connection while it holds that lock.
         if !forge::is_connected(&self.config) {
             return Ok(PendingWork::default());
         }
-        // Without the nodes nothing lands, but a push without an answer must still be fenced off.
+        // Go on even if the nodes do not answer. Nothing can land then, but an unanswered push must still be fenced
+        // off.
         let protections = loaded.gate.protections().await.ok();
         store.rules = if protections.is_some() { self.forge_rules(loaded).await } else { None };
         store.allows_submodules = protections.map(|all| all.iter().all(|it| it.allows_submodules));
@@ -372,12 +385,14 @@ impl RepositoryContext {
         }
     }
 
+    /// The loop that surveys the refs and reads the forge's rules. It reports the results to the journal, the sentinel
+    /// and the metrics.
     async fn observe(&mut self, mut loaded: LoadedGate, mut rounds: Rounds) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
         let certificate =
             CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
-        let mut surveyed = Monotonic::now();
+        let mut surveyed_at = Monotonic::now();
         let mut seen = Observation::default();
         is_protected.set(usize::from(seen.is_protected()));
         loop {
@@ -385,6 +400,7 @@ impl RepositoryContext {
                 note(&format!("redlatch: {}: the git gate is disconnected", self.name));
                 rounds.show(None);
                 is_protected.set(0_usize);
+                // Retry until the journal has recorded the disconnection.
                 while !forge::is_connected(&self.config)
                     && loaded.gate.report_unknown(forge::DISCONNECTED).await.is_err()
                 {
@@ -394,27 +410,28 @@ impl RepositoryContext {
                 seen = Observation::default();
             }
             let is_refreshed = rounds.reload(&mut loaded).await;
-            let is_due =
+            let are_rules_due =
                 rounds.is_signalled || seen.rules_read.is_none_or(|it| it.elapsed() >= self.pace.rules_interval());
-            if is_refreshed || is_due {
+            if is_refreshed || are_rules_due {
                 let previous = Arc::clone(&self.api);
                 self.reload();
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
-                if is_due || seen.fault.is_some() || previous.config != self.api.config {
+                if are_rules_due || seen.fault.is_some() || previous.config != self.api.config {
                     seen.unknown = None;
                     seen.rules_read = Some(Monotonic::now());
                 }
             }
-            if is_due || surveyed.elapsed() >= self.pace.survey_interval() {
-                surveyed = Monotonic::now();
+            if are_rules_due || surveyed_at.elapsed() >= self.pace.survey_interval() {
+                surveyed_at = Monotonic::now();
                 let fault = self.survey(&loaded, &mut seen).await.err().map(|it| it.to_string());
                 let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
                 moved.set(seen.moved.len());
                 is_protected.set(usize::from(seen.is_protected()));
                 self.faults.note(&self.name, Probe::Api, seen.login());
                 if let Some(sentinel) = &loaded.sentinel {
+                    // The signal is `BYPASSED` for a weakness, 1 if the survey has failed, and otherwise 0.
                     let value = if weakness.is_some() { BYPASSED } else { fault.is_some().into() };
-                    // The sentinel notices a missing signal.
+                    // Ignore an error, because the sentinel notices a missing signal by itself.
                     let _ = sentinel.report(value, &seen.moved, &mut seen.signalled).await;
                 }
                 let drift = weakness.or(drift_text(&seen.moved));
@@ -424,11 +441,14 @@ impl RepositoryContext {
         }
     }
 
+    /// Compares the refs with the journal, reads the forge's rules if that is due, and reports to the journal. Stores
+    /// the results in `seen`.
     async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
         let gate = &loaded.gate;
         let store = self.store(loaded).inspect_err(|_| seen.is_unreached = true)?;
         let mut is_reached = true;
-        // Git lists the relay's own refs only together with one ref for each past pull request.
+        // List all refs only now and then. Git can list those below `refs/redlatch/` only together with all others, and
+        // the forge has one ref for each past pull request.
         let lists_all = seen.listing_due.is_none_or(|it| it <= Monotonic::now());
         let survey = gate.survey(|| store.refs(lists_all).inspect_err(|_| is_reached = false)).await;
         if !is_reached {
@@ -452,6 +472,7 @@ impl RepositoryContext {
             });
         }
         if !forge::is_connected(&self.config) {
+            // `gate disconnect` has run meanwhile, so missing rules are no weakness. Report nothing.
             *seen = Observation::default();
             return Ok(());
         }
@@ -466,7 +487,8 @@ impl RepositoryContext {
         seen.fault.clone().map_or(Ok(()), |it| Err(it.into()))
     }
 
-    /// Removes the unused ones among all `refs`, and archives logs.
+    /// Deletes the refs of candidates and evidence that nothing needs any more, and archives logs. `refs` must be the
+    /// list of all refs.
     async fn tidy_refs(
         &self,
         loaded: &LoadedGate,
@@ -477,7 +499,7 @@ impl RepositoryContext {
         let foreign = refs.keys().filter(|name| !SURVEYED.iter().any(|it| name.starts_with(it))).count();
         seen.listing_due = Some(Monotonic::now().plus(Pace::listing_interval(foreign)));
         store.remove(&seen.unused.due(&loaded.gate, refs, loaded.unused_refs).await?, refs)?;
-        // The archives must not delay an alarm.
+        // Skip archiving if there is an alarm to report, so that the alarm is not delayed.
         if seen.moved.is_empty()
             && seen.weakness.is_empty()
             && seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)

@@ -1,15 +1,19 @@
-//! The roles *worker* and *reviewer*: the duties of an agent whose program runs in the sandbox.
+//! The runner's roles *worker* and *reviewer*. Such a service has the key of an agent, and asks the leader for jobs.
 //!
-//! - `execute` makes the commit of a run, and shows afterwards that nothing of the run remains.
-//! - `advice` asks the brain where a task begins, and `notes` what others know about its files.
+//! A *duty* is a job in a mission, such as executing a run or reviewing its commit. An *assignment* is a duty with the
+//! facts of its mission. The *program* is the coding agent that does the work in the sandbox.
+//!
+//! - `execute` makes the commit of a run, and confirms afterwards that nothing of the run remains.
+//! - `advice` asks the brain where a task begins, and `notes` fetches what others have noted about its files.
 //! - `judge` reviews a commit, and answers in a panel.
 //! - `evidence` judges a release, and seals verdicts on landings that persons decide.
 //! - `prompt` is what a program reads, and `reply` what it writes.
 //! - `provider` starts the program, and `permit` says what it may reach and spend.
 //!
-//! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
-//! file of a run is empty and stays, because a recovered journal can ask about that run again. With `tokens_max`,
-//! the inbox also has the count of tokens for each mission, and for each day's sealed verdicts.
+//! The *inbox* is a folder with the only state that must survive a restart. It has a file for each run that this
+//! service has begun, and for each *sealed* answer: an answer of which the journal has only the hash so far. The file
+//! of a run is empty. It is never deleted, because a recovered journal can ask about that run again. If `tokens_max` is
+//! set, the inbox also has the number of tokens used by each mission, and by each day's sealed verdicts.
 
 mod advice;
 mod evidence;
@@ -61,17 +65,19 @@ impl Agent {
         Ok(Agent { client, provider, inbox })
     }
 
+    /// The assignment's file in the inbox.
     fn entry(&self, assignment: &Assignment) -> PathBuf {
         self.inbox.join(assignment.id.to_string())
     }
 
-    /// The permit for a mission's program. Each question to a founder about the limits starts a new count of tokens.
+    /// The permit for a mission's program. The count of tokens starts again each time the journal has asked a founder
+    /// what to do about an exhausted limit.
     fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
         let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_head());
         self.provider.permit(assignment, access, self.allowance(&period)?)
     }
 
-    /// `None` without a limit in tokens.
+    /// Opens the stored count of the tokens used in `period`. Returns `None` if `tokens_max` is not set.
     fn allowance(&self, period: &str) -> Result<Option<Allowance>, Failure> {
         let file = self.inbox.join(format!("tokens-{period}"));
         self.provider.tokens_max().map(|limit| Allowance::open(file, limit)).transpose()
@@ -84,7 +90,8 @@ impl Agent {
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
-        // A cleanup is part of a stop. `execute` checks the build later, because any build may end a lost run.
+        // Check that this executable is an approved build, except for two duties. A cleanup is part of a stop, so it
+        // must always work. `execute` makes the check later, because even an unapproved build may report a run as lost.
         if !matches!(kind, DutyKind::Clean | DutyKind::Execute) {
             self.client.check_service_build().await?;
         }
@@ -108,11 +115,13 @@ impl Agent {
         let Err(failure) = served.await else {
             return Ok(());
         };
+        // Show the failure in the live log, unless the duty belongs to a panel.
         if !matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose) {
             self.provider.show(id, &format!("redlatch: {kind}: {}\n", failure.text));
         }
         if kind.gives_verdict() {
-            // The output of a member could show its answer before the others have sealed theirs.
+            // Do not report why a panel member has failed. The text quotes the program's output, which could reveal its
+            // answer before the other members have sealed theirs.
             let reason = if kind == DutyKind::Seal { "the log of its service says why" } else { &failure.text };
             judge::report_no_verdict(assignment, reason).await;
         }
@@ -131,7 +140,8 @@ impl Worker for Agent {
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(async move {
-            // The journal keeps one count for each service, and a mission can close after the next report.
+            // First report the cost of the previous program, in case its job was cancelled. The journal keeps only one
+            // count of usage for each service, and the mission may close after this job's report.
             self.provider.settle_last().await;
             let served = match job {
                 Kind::Duty(duty) => self.serve(duty).await,

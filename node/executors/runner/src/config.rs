@@ -1,4 +1,6 @@
-//! The configuration of a runner.
+//! The configuration of a runner. With a section `[worker]` or `[reviewer]`, the same program is a worker or a
+//! reviewer.
+//! The doc comments of the keys become the reference manual.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -25,7 +27,7 @@ pub struct RunnerConfig {
     pub policy: PathBuf,
     /// The runner's signing key.
     pub signing_key: PathBuf,
-    /// `host:port` of the sentinel. A runner that measures reports agents with too many errors there.
+    /// `host:port` of the sentinel. If this runner measures agents, it reports those with too many errors there.
     pub sentinel: String,
     /// `host:port` of the brain's service. A worker gets the notes on its files there.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -48,7 +50,7 @@ pub struct RunnerConfig {
     pub sandbox: SandboxConfig,
     /// Makes this process a worker. It then needs the key of an agent, and runs no checks.
     pub worker: Option<ProviderConfig>,
-    /// Makes this process a reviewer, in the same way.
+    /// Makes this process a reviewer. It then needs the key of an agent, and runs no checks.
     pub reviewer: Option<ProviderConfig>,
     /// The address for operators.
     pub listen: Listen,
@@ -87,18 +89,18 @@ impl Default for RunnerConfig {
 impl RunnerConfig {
     /// The part that a client needs.
     pub fn client(&self) -> ClientConfig {
-        let own = self.clone();
+        let copy = self.clone();
         ClientConfig {
-            genesis: own.genesis,
-            policy: own.policy,
-            signing_key: own.signing_key,
-            sentinel: own.sentinel,
-            brain: own.brain,
-            nodes: own.nodes,
-            state: own.data,
-            repositories: own.repositories,
-            missions: own.missions,
-            tls: own.tls,
+            genesis: copy.genesis,
+            policy: copy.policy,
+            signing_key: copy.signing_key,
+            sentinel: copy.sentinel,
+            brain: copy.brain,
+            nodes: copy.nodes,
+            state: copy.data,
+            repositories: copy.repositories,
+            missions: copy.missions,
+            tls: copy.tls,
             ..ClientConfig::default()
         }
     }
@@ -110,32 +112,35 @@ impl RunnerConfig {
 pub struct ProviderConfig {
     /// The provider's name, for people.
     pub provider: String,
-    /// The model that the review of a release names, if neither `api` nor `model` shows it.
+    /// The model's name for the review of a release. Used only if neither `api` nor `model` reveals the name.
     pub model_name: String,
     /// One line for `/bin/sh`. It runs in the checkout, with the prompt as its input.
     pub command: String,
-    /// A line that must succeed in the sandbox before the service takes work. Empty: none.
+    /// A shell command that must succeed in the sandbox before the service takes work. Empty: no command runs.
     pub ready_command: String,
     /// What the provider can do, in the words that briefs use.
     pub capabilities: Vec<String>,
-    /// The hosts to which the program sends code. With any, and without the proxy, it has the host's network.
+    /// The hosts to which the program sends code. If the list is not empty and `proxy` is off, the program can use this
+    /// machine's network.
     pub hosts: Vec<String>,
     /// Whether the program reaches its hosts only through the proxy. `api` implies that.
     pub proxy: bool,
     /// The provider that the proxy calls for the program, with a key that the program never has.
     pub api: Option<ApiConfig>,
-    /// The prices of `api` or `model`, by the beginning of a model's name. With any, calls count against the budget.
+    /// The prices of `api` or `model`, by the beginning of a model's name. If a price is set, calls count against the
+    /// mission's budget.
     pub prices: BTreeMap<String, Price>,
-    /// The most tokens of `api` or `model` in one mission, before a founder is asked. Sealed verdicts have as many for
-    /// each day. 0: no limit.
+    /// The most tokens of `api` or `model` in one mission, before a founder is asked. The same limit applies to
+    /// each day's sealed verdicts. 0: no limit.
     pub tokens_max: u64,
-    /// The service with the lowest one comes first in a brief that names none.
+    /// If a brief names no service, the service with the lowest `priority` is chosen first.
     pub priority: u32,
     /// How long the program may print nothing, in seconds.
     pub idle_seconds: u64,
     /// How long a worker waits for the brain before it starts the program, in seconds. 0: it does not ask.
     pub brain_seconds: u64,
-    /// A program that fails has met a rate limit if the end of its output has one of these texts, in any letter case.
+    /// If a program fails and one of these texts is near the end of its output, the failure is treated as a rate limit.
+    /// Letter case is ignored.
     pub rate_limit_texts: Vec<String>,
     /// Whether the worker takes delegated tasks. No person has confirmed their text.
     pub accepts_delegation: bool,
@@ -196,17 +201,17 @@ pub enum ApiKind {
 pub struct ApiConfig {
     /// The provider's format.
     pub kind: ApiKind,
-    /// The base URL, as the provider's own clients take it. Only a server on this machine may do without TLS.
+    /// The base URL, as the provider's own clients take it. TLS is required unless the server is on this machine.
     pub url: String,
-    /// File with the key. Only the owner may be able to read it. Empty: no key is sent.
+    /// File with the key. It must be readable only by its owner. Empty: no key is sent.
     pub key_file: PathBuf,
     /// Whether the key is sent as a bearer token, as many gateways expect.
     pub bearer: bool,
     /// PEM file with the authority that issued the provider's certificate. Empty: the authorities of the system.
     pub authority: PathBuf,
-    /// The largest context of the models. A call with media or stored input reserves so many tokens.
+    /// The largest context of the models. A call with media or stored input reserves this many tokens.
     pub input_tokens_max: u64,
-    /// The longest answer of the models. A call that names no limit reserves so many tokens.
+    /// The longest answer of the models. A call that sets no limit reserves this many tokens.
     pub output_tokens_max: u64,
 }
 
@@ -245,7 +250,7 @@ pub struct Price {
 /// What a call with a long input costs, in percent of the usual prices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Surcharge {
-    /// It applies to the whole call if the input has more tokens than this.
+    /// The surcharge applies to the whole call if the input has more tokens than this.
     pub above: u64,
     /// For all input, cached or not. At least 100.
     pub input_percent: u64,
@@ -277,13 +282,14 @@ pub struct SandboxConfig {
     pub hidden: Vec<PathBuf>,
     /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
     pub network: bool,
-    /// Whether the setup of a check has the host's network, also if the check has not.
+    /// Whether the setup of a check has the host's network, even if the check itself does not.
     pub setup_network: bool,
-    /// The private or local addresses and networks at which the proxy connects to a listed host.
+    /// The proxy connects to a listed host with a private or local address only if one of these addresses or networks
+    /// includes it.
     pub private_addresses: Vec<String>,
     /// Size of all cached results of setups on the disk, in bytes.
     pub setup_cache_bytes_max: u64,
-    /// Whether a check begins with the home folder that it has left on a landed commit.
+    /// Whether a check begins with the home folder from its earlier run on a landed commit.
     pub cache: bool,
     /// Memory of all processes of a command, in bytes.
     pub memory_bytes_max: u64,

@@ -1,4 +1,6 @@
-//! Who the relay is on a forge, and how `gate connect` gives it access.
+//! Finds the relay's account on a forge, and gives the relay access to the repository. `gate connect` and
+//! `gate rehearse` call these functions. `admin` is the forge's API with the administrator's token, and each change is
+//! first recorded in the undo log. A *deploy key* is an ssh key that gives access to one repository.
 
 use http::Method;
 use redlatch_base::exit::Failure;
@@ -18,20 +20,21 @@ pub(super) fn keys_path(config: &ForgeConfig) -> &'static str {
     if config.kind == Kind::Gitlab { "deploy_keys" } else { "keys" }
 }
 
-/// Whether a deploy key has the type and the data of `key`. Its comment does not count.
+/// Whether a deploy key has the type and the data of `key`. The comment at the end of the deploy key is ignored.
 pub(super) fn is_key(deploy_key: &Value, key: &str) -> bool {
     deploy_key["key"].as_str().is_some_and(|it| it.split_whitespace().take(2).eq(key.split(' ')))
 }
 
-/// Finds the account of the relay's token.
+/// Finds the account of the relay's token, and stores it in `config`. Refuses an account that could lift the
+/// protection. Does nothing for a GitHub App, which has no account.
 pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<(), Failure> {
     if config.app_id != 0 {
         return Ok(());
     }
     let relay = config.open()?;
-    let own = relay.get("/user").await?;
-    let name = own["login"].as_str().or(own["username"].as_str());
-    let (Some(name), Some(id)) = (name, own["id"].as_u64()) else {
+    let user = relay.get("/user").await?;
+    let name = user["login"].as_str().or(user["username"].as_str());
+    let (Some(name), Some(id)) = (name, user["id"].as_u64()) else {
         return Err(usage("the API names no account for the token").hint("check --forge and --api"));
     };
     config.account = name.to_owned();
@@ -44,7 +47,7 @@ pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<()
         return Err(usage("the relay's account is an administrator, so it could lift the protection")
             .hint("give it the role Write"));
     }
-    // A killed run can have left the account a maintainer.
+    // `add_key_as_relay` makes the account a maintainer for a moment. A killed run can have left it in that role.
     if config.kind == Kind::Gitlab
         && let Some(member) = admin.find(&format!("members/all/{id}")).await?
         && member["access_level"].as_u64() >= Some(MAINTAINER.into())
@@ -55,7 +58,8 @@ pub(super) async fn identify(config: &mut ForgeConfig, admin: &Api) -> Result<()
     Ok(())
 }
 
-/// The public key that the forge must get as a deploy key. `None` if it needs none, or has it.
+/// Returns the public key that must still be added as a deploy key. Returns `None` if the relay uses no deploy key, or
+/// if the forge has the key already. In that case the key's id is stored in `config`.
 pub(super) async fn missing_key(config: &mut ForgeConfig, admin: &Api) -> Result<Option<String>, Failure> {
     if !config.has_deploy_key() {
         return Ok(None);
@@ -73,7 +77,7 @@ pub(super) async fn missing_key(config: &mut ForgeConfig, admin: &Api) -> Result
 /// Adds the relay's deploy key, and returns its id.
 pub(super) async fn add_key(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<u64, Failure> {
     log.record(UndoStep::Key(key.to_owned()))?;
-    let made = match config.kind {
+    let created = match config.kind {
         Kind::Gitlab => add_key_as_relay(config, admin, key, log).await?,
         Kind::Github | Kind::Gitea => {
             let body = json!({ "title": KEY_TITLE, "key": key, "read_only": false });
@@ -84,26 +88,26 @@ pub(super) async fn add_key(config: &ForgeConfig, admin: &Api, key: &str, log: &
             })?
         }
     };
-    Ok(made["id"].as_u64().unwrap_or(0))
+    Ok(created["id"].as_u64().unwrap_or(0))
 }
 
-/// On GitLab the account that adds a deploy key can push wherever the key can. So the relay's account adds it, and is a
-/// maintainer for that moment.
+/// Adds the deploy key on GitLab. There, the account that adds a deploy key can push wherever the key can. So the
+/// relay's own account adds the key. The account becomes a maintainer for that call, and a developer afterwards.
 async fn add_key_as_relay(config: &ForgeConfig, admin: &Api, key: &str, log: &mut UndoLog) -> Result<Value, Failure> {
     let member = format!("members/{}", config.account_id);
-    let own = config.open()?;
-    // An account that has its role through a group is no member of the project.
-    let direct = admin.find(&member).await?.map(|it| json!({ "access_level": it["access_level"] }));
-    log.record(UndoStep::Member { path: member.clone(), before: direct.clone().unwrap_or_default() })?;
+    let relay = config.open()?;
+    // An account that has its role through a group is not a direct member of the project, and must join it.
+    let direct_membership = admin.find(&member).await?.map(|it| json!({ "access_level": it["access_level"] }));
+    log.record(UndoStep::Member { path: member.clone(), before: direct_membership.clone().unwrap_or_default() })?;
     let joining = json!({ "user_id": config.account_id, "access_level": MAINTAINER });
-    match direct {
+    match direct_membership {
         Some(_) => admin.call(Method::PUT, &member, &json!({ "access_level": MAINTAINER })).await?,
         None => admin.call(Method::POST, "members", &joining).await?,
     };
-    let made =
-        own.call(Method::POST, "deploy_keys", &json!({ "title": KEY_TITLE, "key": key, "can_push": true })).await?;
+    let created =
+        relay.call(Method::POST, "deploy_keys", &json!({ "title": KEY_TITLE, "key": key, "can_push": true })).await?;
     admin.call(Method::PUT, &member, &json!({ "access_level": DEVELOPER })).await?;
-    Ok(made)
+    Ok(created)
 }
 
 /// On Gitea, lets the relay's account write, and mark pull requests as merged.

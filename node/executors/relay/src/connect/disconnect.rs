@@ -1,4 +1,5 @@
-//! `redlatch gate disconnect`: restores what `gate connect` has changed on a forge.
+//! `redlatch gate disconnect`: restores what `gate connect` has changed on a forge. It runs the steps of the undo log
+//! that `connect` has stored beside the gate's configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,8 @@ pub struct Disconnect {
 }
 
 impl Disconnect {
-    /// Gives the repository back, also if the nodes do not run. A second call finishes an interrupted one.
+    /// Restores the repository's settings from before `connect`, even if the nodes are down. If a call is interrupted,
+    /// a second call finishes the work.
     pub async fn run(&self, gate: &Path) -> Result<LoadedGate, redlatch_client::Failure> {
         let mut log = UndoLog::beside(gate)?;
         if log.config.url.is_empty() {
@@ -45,7 +47,7 @@ impl Disconnect {
         super::check_administrator(&repository)?;
         let loaded = match LoadedGate::load(gate).await {
             Ok(loaded) => loaded,
-            // The gate may be revoked.
+            // `load` fails for a revoked gate, which must still be able to disconnect.
             Err(_) => LoadedGate::open(gate).await?,
         };
         note(&format!("in {}, refs will move without a decision, and no stop will undo a landing", log.config.project));
@@ -67,7 +69,8 @@ impl Disconnect {
     }
 }
 
-/// Stops the relay for this gate, so that it takes no removed rule for an attack.
+/// Deletes `forge.toml`, which stops the relay's work for this gate. Otherwise the relay would mistake the removal of
+/// the rules for an attack. Refuses while a claim of the relay is open.
 async fn end_connection(gate: &Path, loaded: &LoadedGate, log: &UndoLog) -> Result<(), Failure> {
     let state = loaded.state(loaded.gate.bounds().deadline).await.map_err(GateError::from)?;
     if forge::is_connected(gate)

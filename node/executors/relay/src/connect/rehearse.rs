@@ -4,7 +4,11 @@
 //!   finish a killed run ▸ look ▸ ask, unless it is a scratch repository ▸ trials ▸ clean up
 //! ```
 //!
-//! A rehearsal only adds rules and refs. So it refuses a repository that has a relay, whatever the user confirms.
+//! A *trial* tests one assumption, and its result is a *finding*.
+//!
+//! A rehearsal may only add rules and refs, and never changes existing ones. So it refuses a repository that has a
+//! relay, whatever the user confirms. It records its changes in an undo log, so that the next run can clean up after a
+//! killed one.
 
 mod trials;
 
@@ -58,10 +62,12 @@ impl Rehearse {
         Unsuccessful::unless(cleaned.err().or_else(|| failure_of(&findings)).map(Into::into), answer)
     }
 
+    /// Prepares a rehearsal: cleans up after a killed run, and checks that the repository is a scratch one. Asks the
+    /// user if that is in doubt.
     async fn begin(&self) -> Result<Rehearsal, redlatch_client::Failure> {
         let named = ForgeConfig::of_url(&self.options.url, self.options.forge, self.options.api.as_deref())?;
         let folder = StateFolder::lock(&named)?;
-        // The folder has no gate. The name only says where the log is.
+        // No such file exists. The path only serves to locate the undo log, which is stored beside it.
         let gate = folder.path.join("gate.toml");
         let config = self.options.config(&gate)?;
         let repository = "rehearsal".parse().map_err(|_| usage("cannot name the repository"))?;
@@ -79,10 +85,12 @@ impl Rehearse {
         let repository = rehearsal.admin.get("").await.map_err(Failure::from)?;
         check_administrator(&repository)?;
         if !rehearsal.log.steps.is_empty() && rehearsal.log.is_for(&repository) {
-            // A relay that was connected since then has rules with the same names. Its fences show it.
+            // An earlier run has not cleaned up. A relay may have been connected since then, and the cleanup would
+            // delete its rules, which have the same names. A fence branch that no rehearsal creates reveals such a
+            // relay.
             let refs = rehearsal.with_either_login("look", |it| it.refs(false)).unwrap_or_default();
-            let own = Store::rehearsal_fences();
-            if let Some(fence) = refs.keys().find(|it| it.starts_with(FENCES) && !own.contains(it)) {
+            let rehearsal_fences = Store::rehearsal_fences();
+            if let Some(fence) = refs.keys().find(|it| it.starts_with(FENCES) && !rehearsal_fences.contains(it)) {
                 return Err(in_use(fence).into());
             }
             note("an earlier rehearsal has not cleaned up; do not go on if the repository has got a relay since then");
@@ -91,7 +99,7 @@ impl Rehearse {
             rehearsal.may_have_refs = true;
             rehearsal.clean_up().await?;
         }
-        // The remaining steps are for a deleted repository of the same name.
+        // If steps remain, they belong to a deleted repository of the same name.
         rehearsal.log.steps.clear();
         rehearsal.log.repository_id = repository["id"].clone();
         access::identify(&mut rehearsal.config, &rehearsal.admin).await?;
@@ -115,7 +123,8 @@ struct Rehearsal {
     protection: ProtectionV1,
     log: UndoLog,
     folder: StateFolder,
-    /// Whether refs with the names of a rehearsal are its own. Otherwise the cleanup leaves them.
+    /// Whether a rehearsal may have created refs. If not, the cleanup deletes no ref, even if its name is one that a
+    /// rehearsal uses.
     may_have_refs: bool,
     /// The number and the head of the pull request, once it is open.
     pull_number: u64,
@@ -123,17 +132,20 @@ struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// A bare repository of this run. Each name has its own objects.
+    /// Opens a local bare repository of this run, which logs in to the forge like `api`. Repositories with different
+    /// names share no objects.
     fn store(&self, name: &str, api: &Arc<Api>) -> Result<Store, GateError> {
         Store::open(Arc::clone(api), &self.folder.clones().join(name), OrganismId(Digest::ZERO))
     }
 
-    /// Runs git as the administrator, or else as the relay. Each of the two may lack access to the contents.
+    /// Runs git as the administrator, and if that fails, as the relay. Either login may lack access to the repository's
+    /// contents.
     fn with_either_login<T>(&self, name: &str, work: impl Fn(Store) -> Result<T, GateError>) -> Result<T, GateError> {
         self.store(name, &self.admin).and_then(&work).or_else(|_| work(self.store(name, &self.relay)?))
     }
 
-    /// Refuses a repository that a rehearsal could harm. Returns why another one may be no scratch repository.
+    /// Refuses a repository that a rehearsal could harm. Otherwise returns a reason to doubt that it is a scratch
+    /// repository, or `None` if it looks like one.
     async fn look(&self) -> Result<Option<String>, Failure> {
         let changes = rules::changes(&self.admin, &self.config, &self.protection).await?;
         if let Some(error) = changes.unread {
@@ -186,7 +198,8 @@ fn in_use(what: &str) -> Failure {
         .hint("name a new repository; redlatch gate check tests one that has a relay")
 }
 
-/// Refuses the refs of a relay or of another rehearsal, and a repository whose default branch would be a new one.
+/// Refuses a repository that has refs of a relay or of another rehearsal. Also refuses an empty repository: the
+/// rehearsal's first branch would become the default branch, which cannot be deleted.
 fn check_unused(refs: &Refs) -> Result<(), Failure> {
     let ambiguous = Store::ambiguous_names();
     if let Some(name) =
@@ -207,8 +220,8 @@ fn failure_of(findings: &[Finding]) -> Option<Failure> {
         let text = format!("the relay cannot rely on this forge (failed assumptions: {failed})");
         return Some(Failure::new(ExitCode::Error, text).hint("correct what the reasons name, and rehearse again"));
     }
-    let is_open = findings.iter().any(|it| matches!(it, Finding::Unknown(_)));
-    is_open.then(|| Failure::new(ExitCode::Unavailable, "some trials have no result").hint("rehearse again"))
+    let has_unknown = findings.iter().any(|it| matches!(it, Finding::Unknown(_)));
+    has_unknown.then(|| Failure::new(ExitCode::Unavailable, "some trials have no result").hint("rehearse again"))
 }
 
 /// The folder of the rehearsals on one repository. Only the log of an unfinished cleanup outlasts a run.
@@ -220,10 +233,10 @@ struct StateFolder {
 impl StateFolder {
     fn lock(config: &ForgeConfig) -> Result<StateFolder, Failure> {
         let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
-        let states = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")));
-        let states = states.ok_or_else(|| usage("a rehearsal has no folder for its log").hint("set HOME"))?;
+        let state_home = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")));
+        let state_home = state_home.ok_or_else(|| usage("a rehearsal has no folder for its log").hint("set HOME"))?;
         let digest = Digest::of(format!("{} {}", config.api, config.project).as_bytes());
-        let path = states.join("redlatch/rehearsals").join(&digest.to_string()[..16]);
+        let path = state_home.join("redlatch/rehearsals").join(&digest.to_string()[..16]);
         file::create_private_folder(&path)?;
         let lock = File::open(&path).map_err(FileError::io("open", &path))?;
         lock.try_lock().map_err(|error| match error {
@@ -234,7 +247,7 @@ impl StateFolder {
             TryLockError::Error(error) => FileError::io("lock", &path)(error).into(),
         })?;
         let folder = StateFolder { path, _lock: lock };
-        // Only a killed run leaves them.
+        // Remove the clones that a killed run has left.
         let _ = std::fs::remove_dir_all(folder.clones());
         Ok(folder)
     }
@@ -247,7 +260,7 @@ impl StateFolder {
 impl Drop for StateFolder {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(self.clones());
-        // This fails while the folder has a log.
+        // This fails if the folder still holds an undo log, which the next run needs.
         let _ = std::fs::remove_dir(&self.path);
     }
 }

@@ -1,6 +1,8 @@
-//! What `gate connect` has changed on a forge, and how to restore it.
+//! The undo log: what `gate connect` or `gate rehearse` has changed on a forge, and how to restore it. The log is used
+//! after a failed `connect`, by `gate disconnect`, and for the cleanup of a rehearsal.
 //!
-//! Each step is stored before its change, and can run twice. So neither a lost answer nor a killed process hides a change.
+//! A *step* undoes one change. It is stored before the change is made, and it is safe to run twice. So the log misses
+//! no change, even if the forge's answer is lost or the process is killed.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +25,7 @@ const FILE: &str = "forge-undo.json";
 pub(super) enum UndoStep {
     /// The rule with this title was `before`. Null means that it did not exist.
     Rule { title: String, before: Value },
-    /// This public key was no deploy key.
+    /// This public key was not a deploy key before. The step removes it.
     Key(String),
     /// The membership at this path was `before`. Null means that it did not exist.
     Member { path: String, before: Value },
@@ -32,7 +34,8 @@ pub(super) enum UndoStep {
 }
 
 impl UndoStep {
-    /// What the step restores, for people. Two steps for one setting have the same subject.
+    /// The name of the setting that the step restores. It is shown to the user, and identifies steps for the same
+    /// setting.
     fn subject(&self) -> String {
         match self {
             UndoStep::Rule { title: name, .. } | UndoStep::Member { path: name, .. } => name.clone(),
@@ -41,7 +44,7 @@ impl UndoStep {
         }
     }
 
-    /// Its line in a plan.
+    /// The step's line in the plan that the user confirms.
     pub(super) fn line(&self) -> String {
         let is_new = matches!(
             self,
@@ -58,10 +61,10 @@ impl UndoStep {
             UndoStep::Settings(before) => return admin.call(Method::PATCH, "", before).await.map(drop),
             UndoStep::Key(key) => {
                 let list = access::keys_path(&admin.config);
-                let Some(own) = admin.list(list).await?.into_iter().find(|it| access::is_key(it, key)) else {
+                let Some(deploy_key) = admin.list(list).await?.into_iter().find(|it| access::is_key(it, key)) else {
                     return Ok(());
                 };
-                (Method::DELETE, format!("{list}/{}", own["id"]), &Value::Null)
+                (Method::DELETE, format!("{list}/{}", deploy_key["id"]), &Value::Null)
             }
             UndoStep::Member { path, .. } if admin.find(path).await?.is_none() => return Ok(()),
             UndoStep::Member { path, before: Value::Null } => (Method::DELETE, path.clone(), &Value::Null),
@@ -91,11 +94,12 @@ pub(super) async fn restore(steps: &[UndoStep], admin: &Api, remove_fences: impl
     Ok(())
 }
 
-/// The steps that give a repository back. It holds no secret.
+/// The steps that restore a repository's settings from before `connect`. The log holds no secret.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(super) struct UndoLog {
     pub(super) config: ForgeConfig,
-    /// The forge's id of the repository, which a rename keeps. Null if an earlier release has connected it.
+    /// The forge's id of the repository, which a rename keeps. Null if an earlier release of redlatch has connected
+    /// the repository.
     pub(super) repository_id: Value,
     /// For each setting, its state before the first change.
     pub(super) steps: Vec<UndoStep>,
@@ -125,23 +129,25 @@ impl UndoLog {
         Ok(UndoLog { file, ..log })
     }
 
-    /// Whether the log can be about the repository that the forge shows.
+    /// Whether the log belongs to this repository, as the forge describes it. A log without an id fits every
+    /// repository.
     pub(super) fn is_for(&self, repository: &Value) -> bool {
         self.repository_id.is_null() || self.repository_id == repository["id"]
     }
 
     /// Whether this gate has added the rule with this title.
     pub(super) fn has_added(&self, title: &str) -> bool {
-        self.steps.iter().any(|it| matches!(it, UndoStep::Rule { title: own, before: Value::Null } if own == title))
+        self.steps.iter().any(|it| matches!(it, UndoStep::Rule { title: added, before: Value::Null } if added == title))
     }
 
+    /// Adds the step, unless the log already has a step for this setting. The earliest step holds the original state.
     fn keep(&mut self, step: UndoStep) {
         if self.steps.iter().all(|it| it.subject() != step.subject()) {
             self.steps.push(step);
         }
     }
 
-    /// Stores the step for a change that follows.
+    /// Stores a step on disk. Call this before making the change that the step undoes.
     pub(super) fn record(&mut self, step: UndoStep) -> Result<(), Failure> {
         self.recent.push(step.clone());
         self.keep(step);

@@ -1,4 +1,7 @@
 //! Calls the API of a forge: tokens, deadlines, rate limits, pages and conditional requests.
+//!
+//! Every REST call of the relay, of `gate connect` and of a runner that reads the forge's CI goes through `Api`. The
+//! other files of this folder add methods to it, for pull requests, comments and so on.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -16,19 +19,19 @@ use serde_json::Value;
 
 use super::{ForgeConfig, Kind, Pace};
 
-/// How long the forge, or the program of a token, may take to answer.
+/// How long the forge, or the command that prints a token, may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Largest answer, in bytes.
 const ANSWER_BYTES_MAX: usize = 8 << 20;
-/// How long the token of a program is used. A GitHub App's token lasts one hour.
+/// How long a token that a command has printed is reused. A GitHub App's token lasts one hour.
 const TOKEN_AGE_MAX: Duration = Duration::from_secs(5 * 60);
-/// How often a call is made at most.
+/// Most attempts of one call.
 const TRIES_MAX: usize = 3;
 /// Pause after an error of the server.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause within one call. After a longer rate limit, calls fail until it has ended.
+/// The longest time that a call waits for the end of a rate limit. If the limit lasts longer, the call fails at once.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// The longest rate limit that is believed.
+/// If the forge announces a longer rate limit than this, the limit is cut to this time.
 const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 /// Most pages of a list.
 const PAGES_MAX: usize = 100;
@@ -37,7 +40,8 @@ pub(super) const PAGE_LENGTH: usize = 50;
 /// Most answers that are cached, and most bytes of their bodies.
 const CACHED_MAX: usize = 2_048;
 const CACHED_BYTES_MAX: usize = 16 << 20;
-/// The version of GitHub's API. Every Enterprise Server has it, and github.com until March 2028 at least.
+/// The version of GitHub's API. Every Enterprise Server supports it, and github.com supports it until at least March
+/// 2028.
 const GITHUB_VERSION: &str = "2022-11-28";
 
 type Answer = Response<Vec<u8>>;
@@ -69,7 +73,7 @@ pub(crate) enum ApiError {
 }
 
 impl ApiError {
-    /// Whether the token may not see something, or it does not exist.
+    /// Whether the requested item does not exist, or the token may not see it.
     pub(crate) fn is_hidden(&self) -> bool {
         matches!(self, ApiError::Refused { status: 403 | 404, .. })
     }
@@ -106,18 +110,18 @@ pub(crate) struct Api {
     token: Token,
     /// `None` for a server on this machine without TLS.
     connector: Option<ExternalConnector>,
-    /// What the token's program has printed, and when.
+    /// The last output of the token's command, and the time at which it ran.
     printed: Arc<Mutex<Option<(String, Monotonic)>>>,
-    /// `None` if writing calls never wait.
+    /// Limits the rate of writing calls. `None` if they are not limited.
     pace: Option<Arc<Pace>>,
-    /// The share of the forge's limit that these calls leave to others.
+    /// These calls pause when only this share of the forge's rate limit is left, so that more urgent calls still pass.
     reserve_percent: u64,
     memory: Mutex<Memory>,
 }
 
 #[derive(Default)]
 struct Memory {
-    /// The end of a rate limit.
+    /// The time at which the current rate limit ends.
     limited_until: Option<Monotonic>,
     /// Answers that have an ETag, with their paths. The least recently used one is first.
     cached: VecDeque<(String, Answer)>,
@@ -139,7 +143,9 @@ impl Memory {
 
 impl Api {
     pub(crate) fn new(config: &ForgeConfig, token: Token) -> Result<Api, Failure> {
-        let connector = match (config.api.starts_with("http:"), config.authority.as_os_str().is_empty()) {
+        let is_plain_http = config.api.starts_with("http:");
+        let uses_system_roots = config.authority.as_os_str().is_empty();
+        let connector = match (is_plain_http, uses_system_roots) {
             (true, _) => None,
             (false, true) => Some(ExternalConnector::with_system_roots(None)?),
             (false, false) => Some(ExternalConnector::new(&config.authority, None, "http/1.1")?),
@@ -155,7 +161,8 @@ impl Api {
         })
     }
 
-    /// The same API for work that no landing waits for. It obeys rate limits on its own, and leaves a reserve.
+    /// A copy of this API for work that no landing waits for. The copy tracks rate limits separately, and leaves
+    /// `reserve_percent` of the forge's limit unused.
     pub(crate) fn in_background(&self, pace: &Arc<Pace>, reserve_percent: u64) -> Arc<Api> {
         Arc::new(Api {
             config: self.config.clone(),
@@ -176,7 +183,7 @@ impl Api {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the last minute and hour have used less than this share of the writing calls.
+    /// Whether the writing calls of both the last minute and the last hour are below this percentage of their limit.
     pub(crate) fn has_room(&self, percent: usize) -> bool {
         self.pace.as_ref().is_none_or(|it| it.has_room(Monotonic::now(), percent))
     }
@@ -187,9 +194,9 @@ impl Api {
             Token::Given(token) => token.clone().into_bytes(),
             Token::File(path) => file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec(),
             Token::Command(command) => {
-                let known = self.printed().clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
-                let (output, printed_at) = match known {
-                    Some(known) => known,
+                let recent = self.printed().clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
+                let (output, printed_at) = match recent {
+                    Some(recent) => recent,
                     None => (run(command)?, Monotonic::now()),
                 };
                 *self.printed() = Some((output.clone(), printed_at));
@@ -223,7 +230,8 @@ impl Api {
         }
     }
 
-    /// Reads all pages of a list. It follows no link, because the token must stay with this host.
+    /// Reads all pages of a list. It builds each page's URL itself, and follows no `Link` header, because the
+    /// token must not reach another host.
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
         self.list_members(path, &[]).await
     }
@@ -248,7 +256,8 @@ impl Api {
         let answer = self.exchange(Method::GET, &paged, &Value::Null, members).await?;
         let items = serde_json::from_slice::<Vec<Value>>(answer.body());
         let items = items.map_err(|_| ApiError::Unavailable(format!("has not answered {path} with a list")))?;
-        // A full page keeps its ETag when the list grows behind it.
+        // A full page keeps its ETag when items are added after it, so its cached `Link` header can be out of date.
+        // Then ask for the next page in any case.
         let may_grow = header(&answer, "etag").is_some() && items.len() >= PAGE_LENGTH;
         Ok((items, may_grow || header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\""))))
     }
@@ -282,6 +291,8 @@ impl Api {
         Ok(answer)
     }
 
+    /// Sends a call, and turns its status into a result. Repeats the call after a rate limit, an expired token or an
+    /// error of the server, up to `TRIES_MAX` attempts.
     async fn retry(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
         let mut tries = 0;
         let call = format!("{method} {}", path.split('?').next().unwrap_or(path));
@@ -291,23 +302,25 @@ impl Api {
             let status = answer.status().as_u16();
             let now = world::now_unix_ms() / 1_000;
             let limit = rate_limit(&answer, now);
+            // Background calls also pause once only their reserve is left.
             let reserved = self.pace.as_ref().and_then(|_| until_reset(&answer, now, self.reserve_percent));
             self.memory().limited_until = limit.max(reserved).map(|it| Monotonic::now().plus(it));
             let error = match status {
                 200..=299 => return Ok(answer),
                 304 if etag.is_some() => return Ok(answer),
-                // The first try may have deleted it.
+                // An earlier attempt may have deleted the item.
                 404 if method == Method::DELETE && tries > 1 => return Ok(answer),
                 301 | 308 => return Err(ApiError::Moved),
                 300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
-                // Every 401 discards a program's token. After the first try, the call is repeated with a new one.
+                // A 401 always discards the token that a command has printed. If this was the first attempt, repeat
+                // the call with a new token.
                 401 if self.printed().take().is_some() && tries == 1 => continue,
                 401 if matches!(self.token, Token::Given(_)) => {
                     return Err(ApiError::Unauthorized("the administrator"));
                 }
                 401 => return Err(ApiError::Unauthorized("the relay")),
                 403 | 429 if limit.is_some() => ApiError::limited(),
-                // The forge may have created something before its error.
+                // Never repeat a POST: the forge may have created the item before its error.
                 500.. if method == Method::POST => {
                     return Err(ApiError::Unavailable(format!("answers {call} with {status}")));
                 }
@@ -326,13 +339,13 @@ impl Api {
     }
 
     async fn send(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
-        let left = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
+        let limit_wait = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
         let is_paced = method != Method::GET && self.config.kind == Kind::Github;
         let pace = if is_paced { self.pace.as_ref() } else { None };
-        if left > WAIT_MAX || pace.is_some_and(|it| !it.admit_write(Monotonic::now())) {
+        if limit_wait > WAIT_MAX || pace.is_some_and(|it| !it.admit_write(Monotonic::now())) {
             return Err(ApiError::limited());
         }
-        world::sleep(left).await;
+        world::sleep(limit_wait).await;
         let ForgeConfig { api, project, .. } = &self.config;
         let url = match self.config.kind {
             _ if path.starts_with('/') => format!("{api}{path}"),
@@ -372,6 +385,7 @@ impl Api {
     }
 }
 
+/// Runs the command that prints the token, and returns its output.
 fn run(command: &str) -> Result<String, ApiError> {
     let mut program = Command::new("timeout");
     program.args(["-s", "KILL", &ANSWER_TIMEOUT.as_secs().to_string(), "sh", "-c", command]);
@@ -386,6 +400,7 @@ fn run(command: &str) -> Result<String, ApiError> {
 fn reduced(item: &Value, members: &[&str]) -> Value {
     let mut kept = Value::Null;
     for (pointer, value) in members.iter().filter_map(|it| Some((it, item.pointer(it)?))) {
+        // Walk down the pointer, creating the objects on the way, and store the value at its end.
         *pointer.split('/').skip(1).fold(&mut kept, |parent, name| &mut parent[name]) = value.clone();
     }
     kept
@@ -395,16 +410,17 @@ fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
     answer.headers().get(name)?.to_str().ok()
 }
 
-/// How long an answer at the Unix time `now` asks to wait.
+/// How long the forge asks the caller to wait, or `None` if the answer shows no rate limit. `now` is the Unix time in
+/// seconds.
 fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
     let retry_after = header(answer, "retry-after").and_then(|value| {
         let date = || httpdate::parse_http_date(value).ok()?.duration_since(UNIX_EPOCH).ok();
         value.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
     });
     let reset = until_reset(answer, now, 0).map(|it| it.as_secs());
-    // GitHub's secondary limit may have no header.
-    let is_named = answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
-    let seconds = retry_after.or(reset).or((is_named || answer.status() == 429).then_some(60))?;
+    // GitHub may announce its secondary rate limit only in the body, without a header.
+    let is_limit_in_body = answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
+    let seconds = retry_after.or(reset).or((is_limit_in_body || answer.status() == 429).then_some(60))?;
     Some(Duration::from_secs(seconds).min(LIMIT_MAX))
 }
 
@@ -420,7 +436,7 @@ fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
     })
 }
 
-/// A text as one part of a URL's path.
+/// Percent-encodes a text, so that it can be one segment of a URL's path.
 pub(super) fn encoded(text: &str) -> String {
     let byte = |it: u8| {
         if it.is_ascii_alphanumeric() || b"-._".contains(&it) {

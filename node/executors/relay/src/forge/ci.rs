@@ -1,5 +1,7 @@
-//! Reads the results of a forge's CI for a runner. Agents write results too, so each one must prove its writer and its
-//! commit. The filters of a query only shorten the answer.
+//! Reads the results of a forge's CI. A runner calls this for a check that relies on that CI.
+//!
+//! Agents can write results to the forge too. So this code checks, for each result, who has written it and for which
+//! commit. It does not rely on the filters in a query, which only keep the answer short.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -22,7 +24,7 @@ use super::{Api, ApiError, ForgeConfig, Kind};
 pub struct CiConfig {
     /// The URL that git clones.
     url: String,
-    /// Needed unless the host's name tells it.
+    /// The kind of forge. Needed unless the host's name reveals it.
     forge: Option<Kind>,
     /// The URL of the API, unless it is the usual one.
     api: Option<String>,
@@ -69,52 +71,57 @@ impl Reader {
             }
             (ForgeCiV1::GithubCheckRun(name, app), Kind::Github) => {
                 let path = format!("commits/{commit}/check-runs?app_id={app}&check_name={}", encoded(name.as_str()));
-                // On an Enterprise Server, the App of all workflows has an id that the journal does not know.
-                let counts = |it: &Value| {
+                // Never accept the App `github-actions`, under which every workflow writes. Compare its name, because
+                // on an Enterprise Server it has an id that the journal does not know.
+                let is_accepted = |it: &Value| {
                     it["name"] == name.as_str() && it["app"]["id"] == *app && it["app"]["slug"] != "github-actions"
                 };
-                self.run(&path, "check_runs", commit, counts).await
+                self.run(&path, "check_runs", commit, is_accepted).await
             }
             (ForgeCiV1::GithubWorkflow(file), Kind::Github) => {
                 let path = format!("actions/runs?head_sha={commit}&event=push&branch={}", encoded(branch));
                 let file = format!(".github/workflows/{file}");
-                // A run for a pull request names the same head, but tests a merge with the workflows of that merge.
-                let counts = |it: &Value| it["path"] == file && it["event"] == "push" && it["head_branch"] == branch;
-                self.run(&path, "workflow_runs", commit, counts).await
+                // Accept only runs for a push. A run for a pull request shows the same head, but it tests a merge
+                // commit, and uses the workflow files of that merge commit.
+                let is_accepted =
+                    |it: &Value| it["path"] == file && it["event"] == "push" && it["head_branch"] == branch;
+                self.run(&path, "workflow_runs", commit, is_accepted).await
             }
             _ => Err(ApiError::Settings(format!("the check needs the {source}, but `ci` names another forge"))),
         }
     }
 
+    /// The newest commit status with this name that the account has written for the commit.
     async fn status(&self, name: &str, account: u64, commit: &str) -> Result<Option<CiResult>, ApiError> {
         let statuses = self.0.list(&format!("commits/{commit}/statuses")).await?;
         let state = if self.0.config.kind == Kind::Gitea { "status" } else { "state" };
         // A branch can have the commit's id as its name. Only the URL says which commit the forge has looked up.
-        let counts = |it: &&Value| {
+        let is_accepted = |it: &&Value| {
             it["context"] == name
                 && it["creator"]["id"] == account
                 && it["creator"]["login"] != "github-actions[bot]"
                 && text(&it["url"]).ends_with(&format!("/statuses/{commit}"))
         };
-        Ok(newest(statuses.iter().filter(counts)).map(|(id, it)| CiResult {
+        Ok(newest(statuses.iter().filter(is_accepted)).map(|(id, it)| CiResult {
             id,
             conclusion: (it[state] != "pending").then(|| text(&it[state])),
             url: text(&it["target_url"]),
         }))
     }
 
-    /// The newest run that counts. GitHub shows a repeated run with the state of its last attempt.
+    /// The newest run for the commit that `is_accepted` accepts. `member` is the JSON member that lists the runs.
+    /// GitHub shows a repeated run with the state of its last attempt.
     async fn run(
         &self,
         path: &str,
         member: &str,
         commit: &str,
-        counts: impl Fn(&Value) -> bool,
+        is_accepted: impl Fn(&Value) -> bool,
     ) -> Result<Option<CiResult>, ApiError> {
         let answer = self.0.get(&format!("{path}&per_page=100")).await?;
         let runs = answer[member].as_array().filter(|it| answer["total_count"] == it.len());
         let runs = runs.ok_or_else(|| ApiError::Unavailable(format!("has not listed all runs of {commit}")))?;
-        Ok(newest(runs.iter().filter(|it| it["head_sha"] == commit && counts(it))).map(|(id, it)| CiResult {
+        Ok(newest(runs.iter().filter(|it| it["head_sha"] == commit && is_accepted(it))).map(|(id, it)| CiResult {
             id,
             conclusion: (it["status"] == "completed").then(|| text(&it["conclusion"])),
             url: text(&it["html_url"]),
@@ -139,8 +146,9 @@ impl CiReader for Reader {
     ) -> BoxFuture<'a, Result<Option<CiResult>, redlatch_client::Failure>> {
         Box::pin(async move {
             let result = match self.read(source, commit, branch).await {
-                // The forge learns of a commit with the old tests only by the runner's push.
-                // So there is no result yet, provided that the repository itself can be read.
+                // The forge does not know the commit. That is normal for a commit that the runner builds to run the old
+                // tests, until the runner has pushed it. So report "no result yet", if the repository itself is
+                // readable.
                 Err(ApiError::Refused { status: 404 | 422, .. }) => self.0.get("").await.map(|_| None),
                 result => result,
             };

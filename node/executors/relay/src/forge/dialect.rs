@@ -1,4 +1,5 @@
-//! Pull requests, comments and statuses, in the words of each forge.
+//! Reads and writes pull requests, comments and commit statuses. GitHub, GitLab and Gitea each have their own paths and
+//! JSON members for them, and this file hides those differences from the rest of the relay.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -7,7 +8,7 @@ use super::api::encoded;
 use super::orders::LABEL;
 use super::{Api, ApiError, Kind};
 
-/// How the relay's comment begins.
+/// The invisible first line that marks the relay's comment.
 const MARK: &str = "<!-- redlatch -->\n";
 /// The name of the relay's status.
 const CONTEXT: &str = "redlatch";
@@ -15,9 +16,9 @@ const CONTEXT: &str = "redlatch";
 const GITLAB_PENDING: &str = "A landing is under way. The comment of redlatch shows its steps.";
 /// The lowest role on GitLab that may write.
 const DEVELOPER: u64 = 30;
-/// Most pages of a list without links.
+/// Most pages that `list_without_links` reads.
 const PAGES_MAX: usize = 100;
-/// The members of a listed pull request that the relay reads, in the words of all forges.
+/// The members of a listed pull request that the relay reads, as JSON pointers. The list covers all forges.
 const LISTED: &str = "/number /iid /state /title /draft /detailed_merge_status /updated_at /comments /user_notes_count \
     /labels /user/id /user/login /user/type /author/id /author/username /head/sha /head/ref /head/repo/id /base/ref \
     /base/repo/id /sha /source_branch /target_branch /source_project_id /target_project_id";
@@ -32,7 +33,7 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// The account that has made a pull request, comment, review or event. `None` if it is deleted.
+    /// The account that has made a pull request, comment, review or event. `None` if the account is deleted.
     pub(super) fn of(item: &Value) -> Option<Account> {
         let account = ["author", "user", "actor"].iter().find_map(|it| item.get(it))?;
         let name = account["login"].as_str().or(account["username"].as_str())?;
@@ -58,7 +59,8 @@ pub(crate) struct PullRequest {
     pub(crate) number: u64,
     pub(crate) author: Option<Account>,
     pub(crate) is_draft: bool,
-    /// Whether GitLab blocks it for requested changes. That outlasts the removal of the reviewer.
+    /// Whether GitLab blocks the pull request because a reviewer has requested changes. The block stays even if that
+    /// reviewer is removed.
     pub(crate) is_blocked: bool,
     pub(crate) is_open: bool,
     /// The id of its head.
@@ -75,7 +77,7 @@ pub(crate) struct PullRequest {
     pub(crate) has_label: bool,
 }
 
-/// What the relay's status of a commit says. The text is empty if there is none.
+/// What the relay's status of a commit says. The text is empty if the commit has no such status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Status {
     pub(crate) is_pending: bool,
@@ -95,10 +97,12 @@ impl Api {
         self.config.kind == Kind::Gitlab
     }
 
+    /// The API path of the repository's pull requests.
     pub(super) fn pulls(&self) -> &'static str {
         if self.is_gitlab() { "merge_requests" } else { "pulls" }
     }
 
+    /// Converts the forge's JSON for a pull request.
     pub(crate) fn read_pull_request(&self, found: &Value) -> Result<PullRequest, ApiError> {
         let [number, head, base, branch, source, target] = if self.is_gitlab() {
             ["iid", "/sha", "/target_branch", "/source_branch", "/source_project_id", "/target_project_id"]
@@ -107,7 +111,7 @@ impl Api {
         };
         let lacks = |member: &str| ApiError::Unavailable(format!("shows a pull request without {member}"));
         let text = |pointer| found.pointer(pointer).and_then(Value::as_str).ok_or_else(|| lacks(pointer));
-        let is_own = found.pointer(source) == found.pointer(target);
+        let is_same_repository = found.pointer(source) == found.pointer(target);
         // Gitea before 1.22 shows a draft only in the title.
         let is_wip = || text("/title").is_ok_and(|it| it.to_lowercase().trim_start_matches('[').starts_with("wip"));
         let mut labels =
@@ -120,7 +124,7 @@ impl Api {
             is_open: ["open", "opened", "locked"].contains(&text("/state")?),
             head: text(head)?.to_owned(),
             base: format!("refs/heads/{}", text(base)?),
-            branch: if is_own { text(branch).unwrap_or_default().to_owned() } else { String::new() },
+            branch: if is_same_repository { text(branch).unwrap_or_default().to_owned() } else { String::new() },
             version: ["updated_at", "comments", "user_notes_count", "labels"].map(|it| found[it].to_string()).concat(),
             updated_at: time(&found["updated_at"]).unwrap_or(u64::MAX),
             has_label: labels.any(|it| it.eq_ignore_ascii_case(LABEL)),
@@ -141,7 +145,7 @@ impl Api {
         Ok(self.with_heads(&self.list_members(self.open_pulls(), &Vec::from_iter(LISTED.split(' '))).await?))
     }
 
-    /// One page of the same, in the order of their last changes, the latest first.
+    /// One page of the open pull requests that have a head, the most recently changed first.
     pub(super) async fn last_changed_pull_requests(&self, page: usize) -> Result<Vec<PullRequest>, ApiError> {
         let order = match self.config.kind {
             Kind::Github => "sort=updated&direction=desc",
@@ -193,7 +197,8 @@ impl Api {
         let path = match self.config.kind {
             Kind::Github => format!("collaborators/{}/permission", encoded(&account.name)),
             Kind::Gitlab => format!("members/all/{}", account.id),
-            // Only an administrator may ask Gitea for the rights of another account.
+            // Only an administrator may ask Gitea for the rights of another account, so use the list of possible
+            // assignees.
             Kind::Gitea => return Ok(self.list("assignees").await?.iter().any(|it| it["id"] == account.id)),
         };
         match self.get(&path).await {
@@ -206,11 +211,12 @@ impl Api {
         }
     }
 
+    /// The API path of a pull request's comments.
     pub(super) fn comments(&self, number: u64) -> String {
         if self.is_gitlab() { format!("merge_requests/{number}/notes") } else { format!("issues/{number}/comments") }
     }
 
-    /// Whether the relay has written a comment. Others can write the same marks, so only the author counts.
+    /// Whether the relay has written a comment. This checks the author, because anyone can copy `MARK`.
     pub(super) fn is_own(&self, comment: &Value) -> bool {
         let (pointer, own_id) = match self.config.app_id {
             0 if self.is_gitlab() => ("/author/id", self.config.account_id),
@@ -220,7 +226,7 @@ impl Api {
         comment.pointer(pointer).and_then(Value::as_u64) == Some(own_id)
     }
 
-    /// The comment in which the relay shows the landing.
+    /// The comment in which the relay shows the state of the landing. Deletes duplicates of that comment.
     pub(crate) async fn own_comment(&self, number: u64) -> Result<Option<Comment>, ApiError> {
         let comments = self.list(&self.comments(number)).await?;
         let own = comments.iter().filter(|it| self.is_own(it));
@@ -232,10 +238,10 @@ impl Api {
                 updated_at: time(&comment["updated_at"]).unwrap_or(u64::MAX),
             })
         }));
-        // Two relays can each write a first comment. Only one stays current.
+        // Two relays can each write a first comment. Keep the oldest comment, because only one would be updated.
         own.sort_by_key(|it| it.id);
-        for second in own.iter().skip(1) {
-            self.call(Method::DELETE, &self.comment_path(number, second.id), &Value::Null).await?;
+        for duplicate in own.iter().skip(1) {
+            self.call(Method::DELETE, &self.comment_path(number, duplicate.id), &Value::Null).await?;
         }
         Ok(own.into_iter().next())
     }
@@ -288,7 +294,8 @@ impl Api {
             status["target_url"] = link.into();
         }
         match self.call(Method::POST, &format!("statuses/{commit}"), &status).await {
-            // GitLab refuses the state that a commit has already, and the commit of a fork. The comment says the same.
+            // GitLab refuses a status if the commit already has this state, or if the commit is in a fork. Ignore that,
+            // because the relay's comment has the same information.
             Err(ApiError::Refused { status: 400 | 403 | 404, .. }) if self.is_gitlab() => Ok(()),
             result => result.map(drop),
         }

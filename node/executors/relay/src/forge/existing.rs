@@ -1,7 +1,9 @@
-//! What the rules that a repository already has mean for the relay.
+//! Finds out how a repository's existing rules, such as required reviews, affect the relay. `gate connect` and
+//! `gate check` use the result to refuse or to warn.
 //!
-//! On GitHub all rulesets and the classic protection add up, and a bypass covers one ruleset. On GitLab and Gitea most
-//! rules judge a merge in the forge, and so never see the relay's push.
+//! On GitHub, a push must satisfy all *rulesets* and also the older *classic* branch protection. The right to bypass
+//! one ruleset does not cover the others. On GitLab and Gitea, most rules apply only to a merge made in the forge. The
+//! relay pushes instead, so these rules lose their effect.
 
 use redlatch_client::escape;
 use redlatch_gate::push::BRANCHES;
@@ -20,22 +22,24 @@ pub(super) const LINEAR: &str = "required_linear_history";
 /// What a rule does once the relay lands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Effect {
+    /// The rule refuses the relay's pushes.
     Refuses,
-    /// It depends on the commit, or the token cannot see enough.
+    /// The outcome depends on the commit, or the token cannot see enough to tell.
     MayRefuse,
+    /// The rule does not apply to the relay's pushes, so it protects nothing any more.
     StopsCounting,
 }
 
-/// The rules that matter, each with its effect.
+/// The existing rules that affect the relay: the effect of each, and its description.
 #[derive(Debug, Default)]
 pub(crate) struct ExistingRules(Vec<(Effect, String)>);
 
-/// What is looked at.
+/// The inputs for judging the rules of one repository.
 struct Context<'a> {
     api: &'a Api,
     relay: &'a ForgeConfig,
     repository: Value,
-    /// The beginnings of the full names of the refs that the relay moves.
+    /// The prefixes of the full names of the refs that the relay moves.
     prefixes: Vec<String>,
     refs: &'a Refs,
 }
@@ -69,7 +73,7 @@ impl ExistingRules {
         (!names.is_empty()).then(|| format!("these rules of the forge would refuse the relay: {}", names.join("; ")))
     }
 
-    /// One line for each other rule.
+    /// One line for each rule that `refusal` does not name, and advice if a rule loses its effect.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let advice =
             "to keep demanding reviews or a CI, see redlatch propose forge --approvals, and propose check --ci";
@@ -82,13 +86,15 @@ impl ExistingRules {
         lines.chain(needs_advice.then(|| advice.to_owned()))
     }
 
+    /// Records that these parts of the rule `title` have this effect. Does nothing if there are no parts.
     fn add(&mut self, effect: Effect, title: &str, parts: &[&str]) {
         if !parts.is_empty() {
             self.0.push((effect, escape::line(&format!("{title} ({})", parts.join(", ")))));
         }
     }
 
-    /// Adds those of the `members` that are set in a rule. Blanks separate them.
+    /// Like `add`, for the settings that are switched on in `rule`. `members` has the names of the settings to look at,
+    /// separated by spaces.
     fn add_set(&mut self, effect: Effect, title: &str, rule: &Value, members: &str) {
         self.add(effect, title, &Vec::from_iter(members.split(' ').filter(|it| is_set(&rule[it]))));
     }
@@ -111,8 +117,10 @@ impl ExistingRules {
                 None => Effect::MayRefuse,
             };
             let kinds = items(&ruleset["rules"]).map(|it| text(&it["type"]));
+            // The relay never moves an existing tag, so a rule against that is harmless too.
             let kinds = kinds.filter(|it| !HARMLESS.contains(it) && (target, *it) != ("tag", "update"));
             let title = format!("ruleset {} of {}", text(&ruleset["name"]), text(&ruleset["source"]));
+            // The rule for a linear history refuses only landings that have a merge commit.
             let (of_merges, others): (Vec<_>, Vec<_>) =
                 kinds.partition(|it| *it == LINEAR && effect == Effect::Refuses);
             self.add(effect, &title, &others);
@@ -121,6 +129,7 @@ impl ExistingRules {
         Ok(())
     }
 
+    /// Reads GitHub's classic branch protection.
     async fn read_classic(&mut self, context: &Context<'_>) -> Result<(), ApiError> {
         let has_relay = |allowed: &Value| match context.relay.app_id {
             0 if context.relay.has_deploy_key() => false,
@@ -190,7 +199,8 @@ impl Context<'_> {
         self.prefixes.iter().any(|it| name.starts_with(it))
     }
 
-    /// Whether a ruleset applies to a ref below `kind` that the relay moves. Examples stand for future refs.
+    /// Whether a ruleset applies to a ref below `kind` that the relay moves. This tests the existing refs, and also
+    /// made-up example names, which represent refs that may be created later.
     fn is_covered_by(&self, ruleset: &Value, kind: &str) -> bool {
         let conditions = &ruleset["conditions"]["ref_name"];
         let [included, excluded] = ["include", "exclude"].map(|list| {
@@ -202,14 +212,15 @@ impl Context<'_> {
         });
         let examples = self.prefixes.iter().map(|it| if it.ends_with('/') { format!("{it}0") } else { it.clone() });
         let examples = examples.chain(included.iter().map(|it| it.replace('*', "0")));
-        let has = |patterns: &[String], name: &str| patterns.iter().any(|it| fits(it.as_bytes(), name.as_bytes()));
+        let matches_any =
+            |patterns: &[String], name: &str| patterns.iter().any(|it| fits(it.as_bytes(), name.as_bytes()));
         let mut names =
             examples.chain(self.refs.keys().cloned()).filter(|it| it.starts_with(kind) && self.is_moved(it));
-        let is_selected = |name: &str| has(&included, name) && !has(&excluded, name);
+        let is_selected = |name: &str| matches_any(&included, name) && !matches_any(&excluded, name);
         names.any(|name| conditions.is_null() || is_selected(&name))
     }
 
-    /// Whether the relay may bypass a ruleset. `None` if neither token can tell.
+    /// Whether the relay may bypass a ruleset. `None` if neither the token of `api` nor the relay's token can tell.
     async fn may_bypass(&self, path: &str, ruleset: &Value) -> Result<Option<bool>, ApiError> {
         let relay = rules::github_actor(self.relay);
         let is_full = |mode: &Value| mode == "always" || mode == "exempt";
@@ -219,9 +230,10 @@ impl Context<'_> {
         if listed == Some(true) || self.relay.has_deploy_key() {
             return Ok(listed);
         }
-        // An organisation hides its list, and a team or a role can contain the relay.
-        let own = self.relay.open().map_err(|it| ApiError::Settings(it.text))?;
-        Ok(unless_hidden(own.get(path).await)?.get("current_user_can_bypass").map(is_full).or(listed))
+        // The bypass list is not conclusive: an organisation hides its list, and a listed team or role can include the
+        // relay. So ask GitHub with the relay's own token.
+        let relay_api = self.relay.open().map_err(|it| ApiError::Settings(it.text))?;
+        Ok(unless_hidden(relay_api.get(path).await)?.get("current_user_can_bypass").map(is_full).or(listed))
     }
 
     /// The rules of GitLab or Gitea that can apply to a branch that the relay moves, with their titles.
@@ -229,14 +241,15 @@ impl Context<'_> {
         let mut found = unless_hidden(self.api.list(list).await)?;
         found.retain(|rule| {
             let name = format!("{BRANCHES}{}", text(&rule[key]));
-            let fixed = name.split_once(['*', '?', '[', '{']).map(|(it, _)| it);
-            self.is_moved(&name) || fixed.is_some_and(|fixed| self.prefixes.iter().any(|it| it.starts_with(fixed)))
+            let before_wildcard = name.split_once(['*', '?', '[', '{']).map(|(it, _)| it);
+            self.is_moved(&name)
+                || before_wildcard.is_some_and(|start| self.prefixes.iter().any(|it| it.starts_with(start)))
         });
         Ok(found.into_iter().map(|it| (format!("{list} {}", text(&it[key])), it)).collect())
     }
 }
 
-/// Whether a name fits a pattern of GitHub. A set of characters counts as any character.
+/// Whether a name fits a pattern of GitHub. To keep this simple, a set such as `[a-z]` matches any one character.
 pub(super) fn fits(pattern: &[u8], name: &[u8]) -> bool {
     let slash = name.iter().position(|it| *it == b'/');
     match (pattern, name) {
@@ -262,6 +275,7 @@ fn is_set(setting: &Value) -> bool {
     }
 }
 
+/// Replaces the error "missing or not visible to this token" by an empty value.
 pub(super) fn unless_hidden<T: Default>(answer: Result<T, ApiError>) -> Result<T, ApiError> {
     answer.or_else(|it| if it.is_hidden() { Ok(T::default()) } else { Err(it) })
 }

@@ -1,4 +1,5 @@
-//! Closes the issues that a landed pull request says it closes. A forge does that only after its own kind of merge.
+//! Closes the issues that a landed pull request names with words such as "Fixes #12". A forge does that by itself only
+//! if it has seen the pull request merge. So the relay calls this when it has to close the pull request itself.
 
 use http::Method;
 use redlatch_gate::push::BRANCHES;
@@ -14,16 +15,19 @@ const ISSUES_MAX: usize = 20;
 const KEYWORDS: &str = "close closes closed fix fixes fixed resolve resolves resolved";
 const GITLAB_KEYWORDS: &str = "closing fixing resolving implement implements implemented implementing";
 
-/// The issues of `project` that a description closes. Code and the hidden comments of a template do not count.
+/// The issues of `project` that a description closes. Ignores code, and HTML comments such as the hidden hints of a
+/// template.
 fn closed_by(description: &str, project: &str, kind: Kind) -> Vec<u64> {
     let text = description.to_lowercase();
     let project = project.to_lowercase();
     let mut parts = text.split("<!--");
     let start = parts.next().unwrap_or_default();
     let shown = String::from_iter([start].into_iter().chain(parts.filter_map(|it| Some(it.split_once("-->")?.1))));
-    let own_keywords = if kind == Kind::Gitlab { GITLAB_KEYWORDS } else { "" };
+    let extra_keywords = if kind == Kind::Gitlab { GITLAB_KEYWORDS } else { "" };
     let mut issues = Vec::new();
+    // Every second part between backticks is inline code, so skip those parts.
     for part in prose(&shown).flat_map(|line| line.split('`').step_by(2)) {
+        // Whether the previous word was a keyword, or continues a list after a keyword.
         let mut is_closing = false;
         for word in
             part.split_whitespace().map(|it| it.trim_matches(|sign: char| !sign.is_alphanumeric() && sign != '#'))
@@ -32,7 +36,7 @@ fn closed_by(description: &str, project: &str, kind: Kind) -> Vec<u64> {
             issues.extend(issue.filter(|it| !issues.contains(it)));
             // Only on GitLab does one keyword close a list.
             let continues = kind == Kind::Gitlab && is_closing && (issue.is_some() || word == "and");
-            is_closing = continues || KEYWORDS.split(' ').chain(own_keywords.split_whitespace()).any(|it| it == word);
+            is_closing = continues || KEYWORDS.split(' ').chain(extra_keywords.split_whitespace()).any(|it| it == word);
             if issues.len() == ISSUES_MAX {
                 return issues;
             }
@@ -41,6 +45,7 @@ fn closed_by(description: &str, project: &str, kind: Kind) -> Vec<u64> {
     issues
 }
 
+/// The number of the issue of `project` to which a word refers: `#12`, `team/app#12`, or the issue's URL.
 fn issue_in(word: &str, project: &str) -> Option<u64> {
     let (place, number) = word.rsplit_once('#').or(word.rsplit_once("/issues/"))?;
     let is_own_url = place.starts_with("https://") && place.trim_end_matches("/-").ends_with(&format!("/{project}"));
@@ -69,7 +74,7 @@ impl Api {
     pub(super) async fn close_issue(&self, number: u64) -> Result<(), ApiError> {
         let path = format!("issues/{number}");
         let issue = self.get(&path).await?;
-        // On GitHub and Gitea, a pull request is an issue too.
+        // On GitHub and Gitea, a pull request is an issue too. Never close one of those.
         if issue["state"] == "closed" || !issue["pull_request"].is_null() {
             return Ok(());
         }

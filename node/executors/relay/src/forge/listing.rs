@@ -1,7 +1,8 @@
 //! Keeps the list of open pull requests current. docs/operate/forges.md#rate-limits has the arithmetic.
 //!
-//! Each item of GitHub's list repeats its repository, so any push changes every page. A long list is therefore read
-//! whole only now and then. In between, the relay reads the pull requests that have changed last.
+//! Each item of GitHub's list includes the data of its repository. So any push changes every page, and no page can come
+//! from the cache. The relay therefore reads a long list completely only now and then. In between, it reads only the
+//! most recently changed pull requests.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,21 +15,23 @@ use super::{Api, ApiError, PullRequest};
 
 /// What each full page adds to the pause between two reads of the whole list.
 const PAUSE_PER_PAGE: Duration = Duration::from_secs(6);
-/// Most pages of changes. After more changes, the whole list is read.
+/// Most pages of recently changed pull requests to read. If more have changed, the whole list is read.
 const CHANGED_PAGES_MAX: usize = 4;
 
-/// The open pull requests. In a long list, a closed one stays until the next read of the whole list.
+/// The open pull requests. In a long list, a closed pull request stays until the next read of the whole list.
 #[derive(Default)]
 pub(crate) struct OpenPulls {
     known: BTreeMap<u64, PullRequest>,
+    /// When the whole list was last read.
     listed_at: Option<Monotonic>,
 }
 
 impl OpenPulls {
-    /// Asks the forge. The pull request that has changed last comes first.
+    /// Updates the list from the forge, and returns it with the most recently changed pull request first.
     pub(crate) async fn refresh(&mut self, api: &Api) -> Result<Vec<PullRequest>, ApiError> {
         let pause = PAUSE_PER_PAGE * u32::try_from(self.known.len() / PAGE_LENGTH).unwrap_or(0);
-        if self.listed_at.is_none_or(|it| it.elapsed() >= pause) || !self.read_changes(api).await? {
+        let is_full_read_due = self.listed_at.is_none_or(|it| it.elapsed() >= pause);
+        if is_full_read_due || !self.read_changes(api).await? {
             self.known = api.open_pull_requests().await?.into_iter().map(|it| (it.number, it)).collect();
             self.listed_at = Some(Monotonic::now());
         }
@@ -37,11 +40,13 @@ impl OpenPulls {
         Ok(all)
     }
 
-    /// Returns whether it has read all changes.
+    /// Reads the recently changed pull requests into the list. Returns `false`, and changes nothing, if they fill more
+    /// than `CHANGED_PAGES_MAX` pages.
     async fn read_changes(&mut self, api: &Api) -> Result<bool, ApiError> {
         let mut changed = Vec::new();
         for page in 1..=CHANGED_PAGES_MAX {
             let pulls = api.last_changed_pull_requests(page).await?;
+            // If the page's last pull request is unchanged, all older ones are unchanged too.
             let is_complete = pulls.last().is_none_or(|it| self.known.get(&it.number) == Some(it));
             changed.extend(pulls.into_iter().map(|it| (it.number, it)));
             if is_complete {

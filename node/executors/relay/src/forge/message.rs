@@ -6,6 +6,8 @@
 //!   the trailers of both, and the other authors ─┘
 //! ```
 //!
+//! A *trailer* is a line such as `Co-authored-by: …` in the last paragraph of a commit message.
+//!
 //! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
 
 use redlatch_client::queue::ListedCommit;
@@ -19,12 +21,14 @@ const TRAILERS_MAX: usize = 200;
 const TRAILER_CHARS_MAX: usize = 500;
 /// How the trailers of redlatch's own commits begin.
 const OWN_TRAILERS: &str = "redlatch-";
-/// The words by which runners recognise the relay's revert.
+/// The words by which runners recognise the relay's revert. A line that begins with them is quoted, so that no other
+/// commit passes for a revert.
 const REVERT_WORDS: &str = "The stop with latch ";
 /// GitLab's own template for a merge.
 const GITLAB_MERGE: &str =
     "Merge branch '%{source_branch}' into '%{target_branch}'\n\n%{title}\n\nSee merge request %{reference}";
-/// GitLab's template for a squash has only the title, because its merge commit follows. The relay adds none.
+/// The template for a squash on GitLab. GitLab's own has only the title, because the merge commit that follows has the
+/// reference. The relay adds no merge commit, so this template includes the reference.
 const GITLAB_SQUASH: &str = "%{title}\n\nSee merge request %{reference}";
 
 /// What a message is made of.
@@ -47,6 +51,7 @@ impl Sources<'_> {
             Kind::Gitea => self.on_gitea(&mut trailers),
         };
         let commits = self.squashed.unwrap_or_default();
+        // Keep the trailers of all squashed commits, even if the text leaves their messages out.
         commits.iter().for_each(|it| _ = trailers.take_from_commit(it));
         // The author of the first commit is the author of the squash.
         for other in commits.iter().filter(|it| it.author != commits[0].author) {
@@ -105,11 +110,11 @@ impl Sources<'_> {
 
     /// Fills the project's template. A line vanishes if all its variables are empty.
     fn on_gitlab(&self, trailers: &mut Trailers) -> String {
-        let (name, usual) = match self.squashed {
+        let (name, default_template) = match self.squashed {
             Some(_) => ("squash_commit_template", GITLAB_SQUASH),
             None => ("merge_commit_template", GITLAB_MERGE),
         };
-        let template = self.settings[name].as_str().filter(|it| !it.trim().is_empty()).unwrap_or(usual);
+        let template = self.settings[name].as_str().filter(|it| !it.trim().is_empty()).unwrap_or(default_template);
         let mut text = String::new();
         for line in clean(template).lines() {
             let mut parts = line.split("%{");
@@ -119,6 +124,7 @@ impl Sources<'_> {
                 filled += &self.variable(variable, trailers);
                 filled += rest;
             }
+            // Keep an empty line of the template, but never two in a row.
             let is_gap = line.is_empty() && !text.ends_with("\n\n");
             if is_gap || !filled.is_empty() {
                 text = text + &filled + "\n";
@@ -127,6 +133,7 @@ impl Sources<'_> {
         if text.trim().is_empty() { self.line("/title") } else { trailers.take_from_message(&text) }
     }
 
+    /// The value of a variable in GitLab's templates. An unknown variable is empty.
     fn variable(&self, name: &str, trailers: &mut Trailers) -> String {
         match (name, self.squashed.and_then(<[_]>::first)) {
             ("title" | "source_branch" | "target_branch", _) => self.line(&format!("/{name}")),
@@ -143,11 +150,11 @@ impl Sources<'_> {
     /// A member of the pull request, on one line.
     fn line(&self, pointer: &str) -> String {
         let text = self.pull.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-        foreign(&Vec::from_iter(text.split_whitespace()).join(" "))
+        sanitize(&Vec::from_iter(text.split_whitespace()).join(" "))
     }
 
     fn description(&self, trailers: &mut Trailers) -> String {
-        trailers.take_from(&foreign(description(self.pull)))
+        trailers.take_from(&sanitize(description(self.pull)))
     }
 
     fn commit_list(&self, trailers: &mut Trailers) -> String {
@@ -156,12 +163,12 @@ impl Sources<'_> {
     }
 }
 
-/// The description of a pull request, in the words of any forge.
+/// The description of a pull request. GitLab has another JSON member for it than GitHub and Gitea.
 pub(super) fn description(pull: &Value) -> &str {
     pull["body"].as_str().or(pull["description"].as_str()).unwrap_or_default()
 }
 
-/// The lines of the last paragraph. Git and the forges read trailers only there.
+/// Collects the trailers for the message's last paragraph. Git and the forges read trailers only there.
 #[derive(Default)]
 struct Trailers(Vec<String>);
 
@@ -192,7 +199,8 @@ impl Trailers {
         rest.to_owned()
     }
 
-    /// Like [`Trailers::take_from`]. A subject such as "fix: typo" is no trailer.
+    /// Like [`Trailers::take_from`], but leaves the first line alone: a subject such as "fix: typo" only looks like a
+    /// trailer.
     fn take_from_message(&mut self, message: &str) -> String {
         let (subject, body) = split_subject(message);
         paragraphs(&[&subject, &self.take_from(&body)])
@@ -225,13 +233,15 @@ fn clean(text: &str) -> String {
     Vec::from_iter(text.lines().map(str::trim_end)).join("\n").trim_matches('\n').to_owned()
 }
 
-/// A text of the pull request. Its author must not write the trailers by which redlatch names a mission or a run.
-fn foreign(text: &str) -> String {
+/// Cleans a text that the pull request's author has written. Quotes each line that looks like a trailer of redlatch, so
+/// that the author cannot forge the trailers that name a mission or a run.
+fn sanitize(text: &str) -> String {
     quote_lines(&clean(text), |it| it.contains(':') && it.to_lowercase().starts_with(OWN_TRAILERS))
 }
 
-fn quote_lines(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
-    Vec::from_iter(text.lines().map(|it| if is_meant(it) { format!("> {it}") } else { it.to_owned() })).join("\n")
+/// Puts `> ` in front of each line that `needs_quoting` selects.
+fn quote_lines(text: &str, needs_quoting: impl Fn(&str) -> bool) -> String {
+    Vec::from_iter(text.lines().map(|it| if needs_quoting(it) { format!("> {it}") } else { it.to_owned() })).join("\n")
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Chooses between merge, squash and rebase, by the settings of the repository and the rules of the branch.
+//! Chooses between merge, squash and rebase, by the settings of the repository and the rules of the branch. The
+//! relay needs this *method* when an account on the forge orders the landing of a pull request.
 
 use redlatch_gate::push::BRANCHES;
 use redlatch_types::records::LandingMethod::{self, Merge, Rebase, Squash};
@@ -19,24 +20,27 @@ pub(crate) struct Methods {
 
 impl Methods {
     fn of(kind: Kind, settings: &Value, rules: &[Value]) -> Methods {
-        let is = |name: &str, words: &[&str]| words.iter().any(|it| settings[name] == *it);
+        let is_one_of = |name: &str, words: &[&str]| words.iter().any(|it| settings[name] == *it);
         let mut allowed = match kind {
             Kind::Github => {
                 let all =
                     [(Merge, "allow_merge_commit"), (Squash, "allow_squash_merge"), (Rebase, "allow_rebase_merge")];
                 all.into_iter().filter(|(_, name)| settings[name] != false).map(|(method, _)| method).collect()
             }
-            Kind::Gitlab if is("squash_option", &["always", "default_on"]) => vec![Squash],
-            Kind::Gitlab if is("merge_method", &["ff", "rebase_merge"]) => vec![Rebase],
-            Kind::Gitea if is("default_merge_style", &["squash"]) => vec![Squash],
-            Kind::Gitea if is("default_merge_style", &["rebase", "rebase-merge", "fast-forward-only"]) => vec![Rebase],
+            Kind::Gitlab if is_one_of("squash_option", &["always", "default_on"]) => vec![Squash],
+            Kind::Gitlab if is_one_of("merge_method", &["ff", "rebase_merge"]) => vec![Rebase],
+            Kind::Gitea if is_one_of("default_merge_style", &["squash"]) => vec![Squash],
+            Kind::Gitea if is_one_of("default_merge_style", &["rebase", "rebase-merge", "fast-forward-only"]) => {
+                vec![Rebase]
+            }
             Kind::Gitlab | Kind::Gitea => vec![Merge],
         };
         allowed.retain(|method| rules.iter().all(|rule| allows(rule, *method)));
         Methods { allowed, is_linear: has_linear(rules) }
     }
 
-    /// The method for a pull request. A rebase can keep the merge commits that the pull request has.
+    /// The preferred method that works for a pull request, or `None` if no method does. A rebase can keep the pull
+    /// request's merge commits. So it is skipped if there are such commits, and the branch demands a linear history.
     pub(crate) fn choose(&self, has_merges: bool) -> Option<LandingMethod> {
         self.allowed.iter().copied().find(|it| *it != Rebase || !has_merges || !self.is_linear)
     }
@@ -49,9 +53,9 @@ fn has_linear(rules: &[Value]) -> bool {
 /// Whether one of GitHub's rules allows a method.
 fn allows(rule: &Value, method: LandingMethod) -> bool {
     let parameters = &rule["parameters"];
-    let names = |it: &Value| it.as_str().is_some_and(|word| word.eq_ignore_ascii_case(method.word()));
-    let is_listed = parameters.get("allowed_merge_methods").is_none_or(|all| items(all).any(names));
-    is_listed && parameters.get("merge_method").is_none_or(names) && (rule["type"] != LINEAR || method != Merge)
+    let names_method = |it: &Value| it.as_str().is_some_and(|word| word.eq_ignore_ascii_case(method.word()));
+    let is_listed = parameters.get("allowed_merge_methods").is_none_or(|all| items(all).any(names_method));
+    is_listed && parameters.get("merge_method").is_none_or(names_method) && (rule["type"] != LINEAR || method != Merge)
 }
 
 impl Api {
@@ -65,7 +69,8 @@ impl Api {
         Ok(has_linear(&self.branch_rules(reference).await?))
     }
 
-    /// GitHub's rules for a ref, even those that the relay may bypass. Most tokens cannot read a classic protection.
+    /// GitHub's rules for a ref, even those that the relay may bypass. Empty on other forges. The older
+    /// *classic* branch protection adds its demand for a linear history, but most tokens cannot read it.
     pub(super) async fn branch_rules(&self, reference: &str) -> Result<Vec<Value>, ApiError> {
         let (Kind::Github, Some(branch)) = (self.config.kind, reference.strip_prefix(BRANCHES).map(encoded)) else {
             return Ok(Vec::new());

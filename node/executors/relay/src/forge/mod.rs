@@ -1,4 +1,7 @@
 //! A repository on GitHub, GitLab or Gitea: its settings, its API, and its refs.
+//!
+//! This file has the settings, which `gate connect` writes to `forge.toml`. The relay calls the forge's REST API
+//! through `Api`, and reads and moves refs with git through `Store`.
 
 mod api;
 pub(crate) mod ci;
@@ -44,7 +47,7 @@ pub(crate) const DISCONNECTED: &str = "the gate is disconnected from its forge: 
 
 /// Whether the gate with this configuration file is connected to a forge.
 pub fn is_connected(gate: &Path) -> bool {
-    // An unreadable folder must not end the relay's work in silence.
+    // Assume a connection if the folder is unreadable. Otherwise the relay would silently stop serving this gate.
     gate.with_file_name(FILE).try_exists().unwrap_or(true)
 }
 
@@ -87,10 +90,11 @@ pub struct ForgeConfig {
     pub(crate) account: String,
     /// The forge's id of that account.
     pub(crate) account_id: u64,
-    /// Whether GitHub has kept the time of a ruleset's last change when `gate connect` changed its bypass list.
+    /// Whether GitHub left a ruleset's modification time unchanged when `gate connect` edited its bypass list. If so,
+    /// the relay cannot notice such edits.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) hides_bypass_changes: bool,
-    /// The beginnings of the refs that `gate connect` has protected. Empty: all.
+    /// The prefixes of the refs that `gate connect` has protected. Empty means all refs.
     pub(crate) protected: Vec<String>,
     /// The rules that `gate connect` has set, by kind and name, each with the time of its last change if the forge has one.
     pub(crate) rules: std::collections::BTreeMap<String, String>,
@@ -103,7 +107,8 @@ impl ForgeConfig {
         Ok(file.exists().then(|| config::load(&Sources::none().file(&file))).transpose()?)
     }
 
-    /// What follows from a URL for git. `kind` is needed only if the host's name does not tell it.
+    /// Derives the kind of forge, the API's URL and the project from the URL that git clones. `kind` is needed only if
+    /// the host's name does not reveal the forge. `api` overrides the API's usual URL.
     pub(crate) fn of_url(url: &str, kind: Option<Kind>, api: Option<&str>) -> Result<ForgeConfig, Failure> {
         let usage = |text: &str| Failure::new(ExitCode::Usage, text);
         let (host, path) = match url.split_once("://") {
@@ -113,6 +118,7 @@ impl ForgeConfig {
             }
             Some(("https" | "ssh" | "file", rest)) => rest.split_once('/').unwrap_or((rest, "")),
             Some(_) => return Err(usage("the URL must begin with https:// or ssh://")),
+            // The short form for ssh: `git@host:team/app`.
             None => url.split_once(':').unwrap_or(("", "")),
         };
         let project = path.trim_matches('/').trim_end_matches(".git");
@@ -121,25 +127,26 @@ impl ForgeConfig {
             return Err(usage("the URL names no repository")
                 .hint("give the URL that git clones, such as https://git.example/team/app.git"));
         }
-        // The port of ssh is not the port of the API.
+        // Drop the user and the port of an ssh URL, because they do not apply to the API.
         let host = if url.starts_with("https:") {
             host
         } else {
             host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host)
         };
-        let named =
+        let kinds_by_word =
             [("github", Kind::Github), ("gitlab", Kind::Gitlab), ("gitea", Kind::Gitea), ("forgejo", Kind::Gitea)];
-        let kind = kind.or_else(|| named.iter().find(|(word, _)| host.contains(word)).map(|(_, kind)| *kind));
+        let kind = kind.or_else(|| kinds_by_word.iter().find(|(word, _)| host.contains(word)).map(|(_, kind)| *kind));
         let kind = kind.ok_or_else(|| {
             usage(&format!("cannot tell which forge {host} is")).hint("add --forge github, gitlab or gitea")
         })?;
-        let usual = match kind {
+        let usual_api = match kind {
             Kind::Github if host == "github.com" => "https://api.github.com".to_owned(),
             Kind::Github => format!("https://{host}/api/v3"),
             Kind::Gitlab => format!("https://{host}/api/v4"),
             Kind::Gitea => format!("https://{host}/api/v1"),
         };
-        // Only GitLab has groups within groups. Elsewhere the parts before the owner belong to the server.
+        // Only GitLab has groups within groups. On other forges the project is the last two parts of the path,
+        // owner and name, and any earlier parts are the server's own path.
         let parts: Vec<&str> = project.split('/').collect();
         let first = if kind == Kind::Gitlab && !host.is_empty() { 0 } else { parts.len() - 2 };
         Ok(ForgeConfig {
@@ -149,7 +156,7 @@ impl ForgeConfig {
                 Kind::Gitlab => format!("{}.git", url.trim_end_matches('/').trim_end_matches(".git")),
                 Kind::Github | Kind::Gitea => url.to_owned(),
             },
-            api: api.map_or(usual, |it| it.trim_end_matches('/').to_owned()),
+            api: api.map_or(usual_api, |it| it.trim_end_matches('/').to_owned()),
             project: parts[first..].join("/"),
             ..ForgeConfig::default()
         })

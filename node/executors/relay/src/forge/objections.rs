@@ -1,5 +1,9 @@
-//! Why a pull request must not land. The relay asks when the pull request changes, before the freeze, and before its
-//! claim.
+//! Finds the forge's *objections*: the reasons why a pull request must not land, such as a requested change or too few
+//! approvals. The relay checks for them when the pull request changes, before the intent is frozen, and before it
+//! claims the landing.
+//!
+//! Only *writers* can approve or cancel. These are the accounts that may write to the repository, and the GitHub Apps
+//! that persons have *mapped* to a subject of redlatch.
 
 use std::collections::BTreeMap;
 
@@ -11,34 +15,35 @@ use super::dialect::{Account, PullRequest};
 use super::orders::Verb;
 use super::{Api, ApiError, Kind};
 
-/// A landing, as far as the forge can object to it.
+/// The facts about a landing that are needed to find the forge's objections.
 pub(crate) struct Landing<'a> {
     pub(crate) land: &'a LandPayload,
     pub(crate) pull_request: Option<&'a PullRequestV1>,
-    /// Its request, if the queue has it.
+    /// The landing request, if the landing goes through the queue.
     pub(crate) requested: Option<&'a RequestedV1>,
     pub(crate) demand: &'a Demand,
 }
 
-/// The approvals that a landing needs on the forge, and whose word counts there.
+/// The approvals that a landing needs on the forge, and which accounts may give them.
 #[derive(Default)]
 pub(crate) struct Demand {
     pub(crate) approvals: u32,
-    /// The accounts of the change's author.
+    /// The accounts of the change's author. Their approvals are ignored.
     excluded: Vec<u64>,
-    /// The accounts that persons have mapped.
+    /// The accounts that persons have mapped to a subject.
     mapped: Vec<u64>,
 }
 
 impl Demand {
-    /// `author` is the agent of a mission, whose pull request the relay has opened.
+    /// The demand of these rules. For a mission, `author` is its agent. The forge does not know that author, because
+    /// the relay has opened the pull request.
     pub(crate) fn of(rules: &ForgeRulesV1, author: Option<&SubjectId>) -> Demand {
-        let own = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
+        let of_author = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
         let mapped = rules.accounts.iter().map(|(id, _)| *id).collect();
-        Demand { approvals: rules.approvals, excluded: own.map(|(id, _)| *id).collect(), mapped }
+        Demand { approvals: rules.approvals, excluded: of_author.map(|(id, _)| *id).collect(), mapped }
     }
 
-    /// The same for a request that can still wait for its approvals.
+    /// The same demand with zero approvals, for a request that can still wait for them.
     pub(crate) fn without_approvals(self) -> Demand {
         Demand { approvals: 0, ..self }
     }
@@ -77,6 +82,7 @@ impl Objection {
         QueueActV1::End(request, cause, None, vec![Text::lossy(&self.to_string())])
     }
 
+    /// The first objection that follows from the pull request's state alone, as the forge shows it now.
     fn of_state(shown: &PullRequest, wanted: &PullRequestV1, branch: &Text) -> Option<Objection> {
         let all = [
             (!shown.is_open, Objection::Closed),
@@ -89,14 +95,15 @@ impl Objection {
     }
 }
 
-/// The last word of one reviewer.
+/// The latest verdict of one reviewer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Approves,
     RequestsChanges,
 }
 
-/// Reads reviews, the oldest first. A request for changes outlives a push and a comment. An approval is for one head.
+/// Returns the current verdict of each reviewer. `reviews` must have the oldest first. A request for changes stays in
+/// force after a push or a comment. An approval is valid only for the head that it has reviewed.
 fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
     let mut verdicts = BTreeMap::new();
     for (review, account) in reviews.iter().filter_map(|it| Some((it, Account::of(it)?))) {
@@ -114,7 +121,8 @@ fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
 }
 
 impl Api {
-    /// Whether an account may ask, cancel and approve. GitHub names no permission of an App, so persons must map it.
+    /// Whether an account may order, cancel and approve a landing. GitHub does not tell an App's permissions, so an App
+    /// is a writer only if persons have mapped it.
     pub(crate) async fn is_writer(&self, account: &Account, demand: &Demand) -> Result<bool, ApiError> {
         if account.is_app { Ok(demand.mapped.contains(&account.id)) } else { self.may_write(account).await }
     }
@@ -137,8 +145,9 @@ impl Api {
             return Ok(Some(objection));
         }
         if let Some(request) = landing.requested {
-            // Forges count in seconds.
+            // Look for a cancel that came after the request. Forges record whole seconds, so round the time down.
             let signed_at = request.requested_at / 1_000 * 1_000;
+            // The time and id of the order behind the request. An agent's own request has no order, so its id is 0.
             let asked = request.asker_optional.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
             let mut orders = self.orders(wanted.number).await?;
             orders.retain(|it| it.verb == Verb::Cancel && it.may_follow(asked));
@@ -150,9 +159,10 @@ impl Api {
         let demand = landing.demand;
         for (account, verdict) in self.verdicts(&shown).await? {
             match verdict {
+                // Skip approvals that are not needed any more, and those of the author.
                 Verdict::Approves if approvals >= demand.approvals || Some(&account) == shown.author.as_ref() => {}
                 Verdict::Approves if demand.excluded.contains(&account.id) => {}
-                // Only an App that an administrator has installed can review.
+                // Even an unmapped App may request changes: it can review only if an administrator has installed it.
                 Verdict::RequestsChanges if account.is_app => {
                     return Ok(Some(Objection::ChangesRequested(account.name)));
                 }

@@ -1,4 +1,5 @@
-//! What accounts ask of the relay in a pull request, by a comment, a review or a label.
+//! Reads the *orders* in a pull request: the comments, reviews and label changes with which an account asks the relay
+//! for a landing, or cancels one. Also writes the relay's replies to orders.
 
 pub(super) mod words;
 
@@ -12,33 +13,33 @@ use super::{Api, ApiError, Demand, Kind};
 
 /// The label that asks for a landing.
 pub(super) const LABEL: &str = "land";
-/// How each comment of the relay begins. Its texts name orders, and are none.
+/// How each comment of the relay begins. Such a comment is never an order, although its text may mention `/land`.
 const OWN_START: &str = "<!-- redlatch";
 
 /// What an account asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
-    /// A landing, with the digits after `/land`. They are empty, or should name the head.
+    /// A landing, with the digits after `/land`. They are empty, or should be the head's id or a prefix of it.
     Land(String),
     Cancel,
-    /// Perhaps a landing. It gets an answer, and does not count.
+    /// A doubtful order for a landing. The relay replies to it, but does not carry it out.
     Unclear(Doubt),
 }
 
-/// Why an order for a landing does not count.
+/// Why the relay does not carry out an order for a landing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
     /// It is misspelt, has other words, or is not in the first line.
     Words,
-    /// Other accounts can edit a comment.
+    /// The comment was edited, and another account may have made that edit.
     Edited,
-    /// A review does not show whether it is edited.
+    /// The order is in a review, and the forge does not show whether a review was edited.
     InReview,
-    /// The author has chosen another base since.
+    /// The pull request's base branch has changed since the order.
     OtherBase,
 }
 
-/// Where an order is written. Each place numbers its items on its own.
+/// Where an order is written. Each place has its own sequence of ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     Comment,
@@ -55,17 +56,18 @@ pub(crate) struct Order {
     pub(crate) account: Account,
     pub(crate) verb: Verb,
     pub(crate) place: Place,
-    /// Whether the pull request has the relay's reply to it.
+    /// Whether the relay has already replied to this order.
     pub(crate) is_answered: bool,
 }
 
 impl Order {
+    /// The order in a comment or review, if it has one.
     fn of_text(item: &Value, place: Place) -> Option<Order> {
         let text = item["body"].as_str().filter(|it| !it.starts_with(OWN_START) && item["system"] != true)?;
         let order = Order::of(item, words::verb_in(text)?, place)?;
         let edited_at = time(&item["updated_at"]);
         Some(match order.verb {
-            // The edit may have added the cancel.
+            // An edit may have added the cancel, so use the time of the last edit.
             Verb::Cancel => Order { at: order.at.max(edited_at.unwrap_or(0)), ..order },
             _ if place == Place::Review => Order { verb: Verb::Unclear(Doubt::InReview), ..order },
             _ if edited_at != Some(order.at) => Order { verb: Verb::Unclear(Doubt::Edited), ..order },
@@ -73,8 +75,9 @@ impl Order {
         })
     }
 
+    /// The order in a change of the label `land`. Adding the label asks for a landing, and removing it cancels.
     fn of_event(event: &Value) -> Option<Order> {
-        // In the words of GitHub, GitLab and Gitea.
+        // The three tests are for GitHub, GitLab and Gitea, in this order.
         let is_added = event["event"] == "labeled" || event["action"] == "add" || event["body"] == "1";
         if !event["label"]["name"].as_str()?.eq_ignore_ascii_case(LABEL) {
             return None;
@@ -87,23 +90,25 @@ impl Order {
         Some(Order { at, id: item["id"].as_u64()?, account: Account::of(item)?, verb, place, is_answered: false })
     }
 
-    /// Whether both are the same item of the forge, even if it reads differently by now.
+    /// Whether both are the same item of the forge, even if its text has changed.
     pub(crate) fn is_same(&self, other: &Order) -> bool {
         (self.at, self.id, self.place) == (other.at, other.id, other.place)
     }
 
-    /// Whether it may have come after the order with this time and id.
+    /// Whether this order may have come after the order with this time and id. The ids of reviews are not comparable
+    /// with other ids, so a review in the same second may be the later one.
     pub(super) fn may_follow(&self, (at, id): (u64, u64)) -> bool {
         (self.at, self.id) > (at, id) || (self.at == at && self.place == Place::Review)
     }
 
-    /// How the relay's reply to it begins.
+    /// The invisible first line of the relay's reply to this order.
     fn reply_mark(&self) -> String {
         format!("{OWN_START}: reply to {} at {} -->\n", self.id, self.at)
     }
 }
 
-/// An order for a landing ends when the author chooses another base.
+/// Collects the orders of one pull request, the oldest first. An order for a landing becomes `Unclear` if the base
+/// branch has changed since.
 fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<Order> {
     let changes_base = |it: &&Value| {
         it["event"] == "base_ref_changed"
@@ -111,11 +116,12 @@ fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<Ord
             || it["type"] == "change_target_branch"
             || (it["system"] == true && it["body"].as_str().is_some_and(|body| body.contains("target branch")))
     };
-    let changed_at = comments.iter().chain(events).filter(changes_base).filter_map(|it| time(&it["created_at"])).max();
+    let base_changed_at =
+        comments.iter().chain(events).filter(changes_base).filter_map(|it| time(&it["created_at"])).max();
     let mut orders = Vec::from_iter(comments.iter().filter_map(|it| Order::of_text(it, Place::Comment)));
     orders.extend(reviews.iter().filter_map(|it| Order::of_text(it, Place::Review)));
     orders.extend(events.iter().filter_map(Order::of_event));
-    for order in orders.iter_mut().filter(|it| matches!(it.verb, Verb::Land(_)) && Some(it.at) <= changed_at) {
+    for order in orders.iter_mut().filter(|it| matches!(it.verb, Verb::Land(_)) && Some(it.at) <= base_changed_at) {
         order.verb = Verb::Unclear(Doubt::OtherBase);
     }
     // Within one second, a review counts as the later one.
@@ -136,35 +142,36 @@ impl Api {
                 let on_lines = self.list(&format!("pulls/{number}/comments")).await?;
                 [self.list(&format!("pulls/{number}/reviews")).await?, on_lines].concat()
             }
-            // The texts of a review are notes too.
+            // GitLab lists the texts of a review among the comments.
             Kind::Gitlab => Vec::new(),
             Kind::Gitea => events.iter().filter(|it| it["type"] == "review").cloned().collect(),
         };
         let comments = self.list(&self.comments(number)).await?;
-        let own = Vec::from_iter(comments.iter().filter(|it| self.is_own(it)).filter_map(|it| it["body"].as_str()));
+        let own_comments =
+            Vec::from_iter(comments.iter().filter(|it| self.is_own(it)).filter_map(|it| it["body"].as_str()));
         let mut orders = orders_in(&comments, &reviews, &events);
         for order in &mut orders {
             let mark = order.reply_mark();
-            order.is_answered = own.iter().any(|it| it.starts_with(&mark));
+            order.is_answered = own_comments.iter().any(|it| it.starts_with(&mark));
         }
         Ok(orders)
     }
 
-    /// Answers an order in a new comment, so that the answer stands below it.
+    /// Answers an order in a new comment, so that the answer appears below the order.
     pub(crate) async fn reply(&self, number: u64, order: &Order, text: &str) -> Result<(), ApiError> {
         let body = json!({ "body": format!("{}{text}", order.reply_mark()) });
         self.call(Method::POST, &self.comments(number), &body).await.map(drop)
     }
 
-    /// The last of these orders whose account counts as a writer.
+    /// The last of these orders that comes from an account that may give orders. Asks the forge once for each account.
     pub(crate) async fn last_of_a_writer<'a>(
         &self,
         orders: &'a [Order],
         demand: &Demand,
     ) -> Result<Option<&'a Order>, ApiError> {
-        let mut asked = BTreeSet::new();
+        let mut checked_accounts = BTreeSet::new();
         for order in orders.iter().rev() {
-            if asked.insert(order.account.id) && self.is_writer(&order.account, demand).await? {
+            if checked_accounts.insert(order.account.id) && self.is_writer(&order.account, demand).await? {
                 return Ok(Some(order));
             }
         }

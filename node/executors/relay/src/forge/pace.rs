@@ -1,4 +1,7 @@
 //! Keeps all repositories of one relay within the rate limits. docs/operate/forges.md#rate-limits has the arithmetic.
+//!
+//! The relay's loops ask `Pace` how long to pause. The pauses grow with the number of repositories. `Pace` also counts
+//! the writing calls to GitHub, which have a limit of their own.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -31,11 +34,13 @@ impl Pace {
         self.repositories.load(Ordering::Relaxed) as usize
     }
 
+    /// This many milliseconds, multiplied by the number of repositories.
     fn for_each_repository(&self, millis: u64) -> Duration {
         Duration::from_millis(millis) * self.repositories.load(Ordering::Relaxed)
     }
 
-    /// Pause between two looks at the pull requests. GitLab also counts a call whose answer is unchanged.
+    /// Pause between two polls of the pull requests. It is longer on GitLab, where a call uses up the rate limit even
+    /// if its answer is unchanged.
     pub(crate) fn requests_interval(&self, kind: Kind) -> Duration {
         self.for_each_repository(if kind == Kind::Gitlab { 1_200 } else { 500 }).max(Duration::from_secs(2))
     }
@@ -50,17 +55,18 @@ impl Pace {
         self.for_each_repository(12_000).max(MINUTE)
     }
 
-    /// Pause after a listing of all refs that has shown this many of the forge's own, such as `refs/pull/1/head`.
+    /// Pause between two listings of all refs. It grows with `foreign_refs`, the number of refs that the forge itself
+    /// keeps, such as `refs/pull/1/head`.
     pub(crate) fn listing_interval(foreign_refs: usize) -> Duration {
         (Duration::from_millis(50) * foreign_refs.try_into().unwrap_or(u32::MAX)).min(HOUR)
     }
 
-    /// Whether each period has used less than this share of its writing calls.
+    /// Whether the writing calls of both the last minute and the last hour are below this percentage of their limit.
     pub(super) fn has_room(&self, now: Monotonic, percent: usize) -> bool {
         is_below(&self.writes.lock().unwrap_or_else(PoisonError::into_inner), now, percent)
     }
 
-    /// Counts a writing call. Returns false if the call must wait.
+    /// Returns whether a writing call may be made now, and if so, counts it.
     pub(super) fn admit_write(&self, now: Monotonic) -> bool {
         let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         writes.retain(|it| now.since(*it) < HOUR);

@@ -1,4 +1,7 @@
 //! The forge's part in the steps of a landing request: its objections, its approvals, and the pull request of a mission.
+//!
+//! The landing queue calls `before` ahead of each step of an *entry*, which is one request. The result can be an *act*:
+//! a command to the queue that replaces the step, for example to end the request.
 
 use std::sync::Arc;
 
@@ -13,7 +16,7 @@ use super::dialect::PullRequest;
 use super::objections::{Demand, Landing, Objection};
 use super::{Api, ApiError, Kind};
 
-/// How the branch of a mission's pull request begins.
+/// The prefix of the branch from which the relay opens a mission's pull request.
 const MISSION_BRANCHES: &str = "redlatch-mission/";
 
 /// The pull requests of one repository, for the landing queue.
@@ -48,6 +51,7 @@ impl PullRequests for QueuedPulls {
                 Step::RequestCheck(_) | Step::Freeze(_) if self.breaks_linear_history(entry).await? => {
                     Ok(Some(Objection::NotLinear.end_of(entry.id)))
                 }
+                // Ask for objections before the first build and before the freeze, but not before each rebuild.
                 Step::Build(..) | Step::BuildChild(..) if entry.built.is_some() => Ok(None),
                 Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_) => {
                     Ok(self.api.objection_to(entry, demand).await?.map(|it| it.end_of(entry.id)))
@@ -59,7 +63,8 @@ impl PullRequests for QueuedPulls {
 }
 
 impl QueuedPulls {
-    /// Whether the forge would refuse the built commit for its merges. An agent with its own key chooses any method.
+    /// Whether the built commit has merge commits although the branch demands a linear history. That can happen because
+    /// an agent that signs its own request may choose any landing method.
     async fn breaks_linear_history(&self, entry: &Entry) -> Result<bool, Failure> {
         let Some(land) = entry.landing().filter(|it| self.api.config.kind == Kind::Github && !it.old.0.is_empty())
         else {
@@ -68,7 +73,9 @@ impl QueuedPulls {
         Ok(self.gated.brings_merge(&land)? && self.api.is_linear(land.resource.reference.as_str()).await?)
     }
 
-    /// Lets an entry join the line. `None` while it waits.
+    /// Decides whether an entry is ready on the forge, so that it can take its turn in the queue. For a mission, this
+    /// first opens the pull request. Returns the act that reports the progress or ends the request. Returns `None`
+    /// while the entry waits for approvals, or for the forge to show its head.
     async fn admit(
         &self,
         entry: &Entry,
@@ -90,7 +97,8 @@ impl QueuedPulls {
         })
     }
 
-    /// Puts a mission's commit into its pull request. All attempts share one, so that a review of the first still holds.
+    /// Pushes a mission's commit to the mission's branch, and opens a pull request unless one is open. All attempts
+    /// share that pull request, so that a review of the first attempt still holds.
     /// `None` if the repository allows no such pull request.
     async fn open(
         &self,
@@ -115,7 +123,8 @@ impl QueuedPulls {
             })
         };
         match opened.await {
-            // Another relay may have been faster.
+            // Go on without a pull request only if the forge has refused, and none exists. Another relay may have
+            // opened it first. Then the error is returned, and the next attempt finds the pull request.
             Err(it) if it.code != ExitCode::Unavailable && self.api.pull_request_from(&name, base).await?.is_none() => {
                 note(&format!("redlatch: mission {mission} gets no pull request: {}", it.text));
                 Ok(None)

@@ -1,5 +1,8 @@
-//! The trials of `gate rehearse` on a pull request. The administrator acts as a person, and the relay's own calls must
-//! see each act.
+//! The trials of `gate rehearse` on a pull request. The administrator's token plays a user who comments, labels and
+//! reviews. Each trial then checks that the relay, with its own token, sees what that user has done.
+//!
+//! A *trial* tests one assumption about the forge, and its result is a `Finding`. An *order* is a comment or label that
+//! asks for a landing, or cancels one.
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ use super::objections::{Demand, Landing, Objection};
 use super::orders::LABEL;
 use super::{Api, ApiError, CommitState, Kind, PullRequest, Verb};
 
-/// How the branches of a rehearsal begin.
+/// The common prefix of a rehearsal's branches.
 pub(crate) const FOLDER: &str = "refs/heads/redlatch-rehearsal/";
 /// The branch that a rehearsal protects.
 pub(crate) const BASE: &str = "refs/heads/redlatch-rehearsal/base";
@@ -24,10 +27,10 @@ pub(crate) const TOPIC: &str = "refs/heads/redlatch-rehearsal/topic";
 /// The title of its pull request and of its issue.
 const TITLE: &str = "Rehearsal of redlatch";
 
-/// How long a forge may take to show a change, and the pause between two looks.
+/// How long a forge may take to show a change, and the pause between two polls.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Forges count in seconds, so two acts need this distance to get different times.
+/// Forges record times in whole seconds, so two actions must be this far apart to get different times.
 const TIME_STEP: Duration = Duration::from_millis(1_100);
 
 /// The settings of a repository from which the relay takes the method and the message of a landing.
@@ -39,7 +42,7 @@ const MERGE_SETTINGS: &str = "allow_merge_commit allow_squash_merge allow_rebase
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Finding {
     Holds,
-    /// The relay works, with a loss.
+    /// The relay works, but with a limitation.
     Limited(String),
     Fails(String),
     /// The forge has not answered.
@@ -58,7 +61,7 @@ impl Finding {
     }
 }
 
-/// Asks until the answer is yes. Returns `false` once the forge has had its time.
+/// Polls `is_shown` until it returns `true`. Returns `false` if that has not happened after `NOTICE_TIMEOUT`.
 pub(crate) async fn eventually<E>(is_shown: impl AsyncFn() -> Result<bool, E>) -> Result<bool, E> {
     let started = Monotonic::now();
     while !is_shown().await? {
@@ -102,9 +105,9 @@ impl Api {
 
     /// Whether the relay sees the settings that `admin` sees, and on GitHub the rules of a branch.
     pub(crate) async fn try_settings(&self, admin: &Api) -> Result<Finding, ApiError> {
-        let own = self.get("").await?;
-        let all = admin.get("").await?;
-        let hidden = Vec::from_iter(MERGE_SETTINGS.split(' ').filter(|it| own[it] != all[it]));
+        let relay_view = self.get("").await?;
+        let admin_view = admin.get("").await?;
+        let hidden = Vec::from_iter(MERGE_SETTINGS.split(' ').filter(|it| relay_view[it] != admin_view[it]));
         Ok(if !hidden.is_empty() {
             Finding::Limited(format!("the relay cannot read {}, so it uses defaults", hidden.join(", ")))
         } else if self.config.kind == Kind::Github && self.branch_rules(BASE).await?.is_empty() {
@@ -114,6 +117,7 @@ impl Api {
         })
     }
 
+    /// Reads the list of pull requests twice. The forge should answer the second request with "not modified".
     pub(crate) async fn try_unchanged_answer(&self) -> Result<Finding, ApiError> {
         let read = async || self.exchange(Method::GET, self.pulls(), &Value::Null, &[]).await;
         read().await?;
@@ -144,8 +148,8 @@ impl Api {
 
     /// The id of the label that asks for a landing, if the repository has it.
     pub(crate) async fn landing_label(&self) -> Result<Option<u64>, ApiError> {
-        let is_it = |it: &&Value| it["name"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(LABEL));
-        Ok(self.list("labels").await?.iter().find(is_it).and_then(|it| it["id"].as_u64()))
+        let is_landing_label = |it: &&Value| it["name"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(LABEL));
+        Ok(self.list("labels").await?.iter().find(is_landing_label).and_then(|it| it["id"].as_u64()))
     }
 
     /// Creates that label, and returns its id and its path.
@@ -204,7 +208,8 @@ impl PullTrials<'_> {
         Ok((orders.len(), self.relay.last_of_a_writer(&orders, &Demand::default()).await?.is_some()))
     }
 
-    /// The administrator gives an order with this call. The relay reads orders only after the list shows a change.
+    /// Gives an order as the administrator, with this API call, and checks that the relay finds it. The list of pull
+    /// requests must show a change too, because the relay reads the orders of a pull request only then.
     async fn order(&self, method: Method, path: &str, body: &Value) -> Result<Finding, ApiError> {
         let version = async || {
             let listed = self.relay.last_changed_pull_requests(1).await?;
@@ -237,6 +242,7 @@ impl PullTrials<'_> {
         }
     }
 
+    /// Writes a comment, and then edits it to `/land`. The relay must not treat that as an order.
     pub(crate) async fn edited_comment(&self) -> Result<Finding, ApiError> {
         let (before, _) = self.landing_orders().await?;
         let written =
@@ -249,7 +255,8 @@ impl PullTrials<'_> {
         Ok(Finding::holds_if(after <= before, "the forge hides the edit, so one account can ask in another's name"))
     }
 
-    /// Whether the relay comes to have the expected objection against a landing of `head` that needs one approval.
+    /// Polls the relay's objection to a landing of `head` that needs one approval. Returns whether `is_expected`
+    /// accepts the objection, or its absence, before the timeout.
     async fn objects(&self, head: &[u8], is_expected: impl Fn(Option<Objection>) -> bool) -> Result<bool, ApiError> {
         let resource = GitRef { repository: self.repository.clone(), reference: Text::lossy(BASE) };
         let land = LandPayload { resource, old: Bytes::default(), new: Bytes(head.to_vec()) };
@@ -260,7 +267,7 @@ impl PullTrials<'_> {
         eventually(async || self.relay.objection(&landing).await.map(&is_expected)).await
     }
 
-    /// The relay has pushed on top of `old_head`.
+    /// Checks that the relay objects to a landing of `old_head`. The caller has pushed a new commit on top of it.
     pub(crate) async fn new_head(&self, old_head: &[u8]) -> Result<Finding, ApiError> {
         let objects = self.objects(old_head, |it| it == Some(Objection::NewHead)).await?;
         Ok(Finding::holds_if(objects, "the pull request still shows its old head"))
@@ -314,7 +321,8 @@ impl PullTrials<'_> {
         }
     }
 
-    /// The relay has landed the head. Gitea must be told so, and the other forges should notice it.
+    /// Checks that the pull request ends after the caller has landed its head. GitHub and GitLab should notice the
+    /// landing by themselves. Gitea must be told.
     pub(crate) async fn merged(&self) -> Result<Finding, ApiError> {
         let has_ended = async || self.relay.pull_request(self.number).await.map(|it| !it.is_open);
         if self.kind() != Kind::Gitea && eventually(&has_ended).await? {

@@ -1,4 +1,12 @@
-//! The rules with which a forge lets only the relay move protected refs, and their comparison with what it has.
+//! The forge's rules that let only the relay move protected refs.
+//!
+//! The *protection* is the journal's list of the refs to protect. This file derives the *wanted* rules from it, and
+//! compares them with the rules *found* on the forge. `gate connect` sets the missing rules, and the relay keeps
+//! checking that they are not weakened.
+//!
+//! A rule is a JSON object in a *list* of the forge's API, such as `protected_branches`. Its *title* is the list and
+//! the rule's name. On GitLab and Gitea, the name is a pattern of refs. On GitHub, a rule is a *ruleset*, and its
+//! *bypass list* says who is exempt from it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,21 +21,21 @@ use serde_json::{Value, json};
 use super::api::encoded;
 use super::{Api, ApiError, ForgeConfig, Kind};
 
-/// Most branches of which the relay asks whether Gitea marks them as protected.
+/// If the relay may not read the rules, it asks for at most this many branches whether they are marked as protected.
 const MARKED_MAX: usize = 8;
 
-/// With a branch or tag called `refs/heads/main`, git refuses every push to `main` as ambiguous. GitHub forbids
-/// such names by itself.
+/// The rules also forbid branches and tags whose short name begins with this prefix. With a branch or tag called
+/// `refs/heads/main`, git refuses every push to `main` as ambiguous. GitHub forbids such names by itself.
 const AMBIGUOUS: &str = "refs/";
 
-/// What is unknown of the protection after a new decision of persons.
+/// What `observe` reports as unknown if persons have changed the protection since the last `gate connect`.
 pub(crate) const OUTDATED: &str =
     "persons have chosen other protected refs than the forge has: run redlatch gate connect again";
 
 pub(crate) const OTHER_KEY: &str =
     "another deploy key may write, and GitHub lets all deploy keys or none bypass a ruleset";
 
-/// The coarsest step of the time of a ruleset's last change.
+/// The coarsest resolution with which GitHub shows the time of a ruleset's last change.
 const CHANGE_TIME_STEP: Duration = Duration::from_secs(1);
 
 /// One rule on a forge.
@@ -41,13 +49,13 @@ pub(crate) struct Rule {
 /// What must change on a forge.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// Each rule that is missing or too weak, with the one that it replaces, or null.
+    /// The rules to set. Each comes with the too weak rule that it replaces, or with null if the rule is missing.
     pub(crate) set: Vec<(Rule, Value)>,
     /// Broader rules that let others move protected refs. People must narrow them.
     pub(crate) obstacles: Vec<String>,
     /// The rules that were set for refs which are no longer protected, with their titles.
     pub(crate) stale: Vec<(String, Value)>,
-    /// The wanted rules that hold, each with the time of its last change.
+    /// The wanted rules that the forge has already: the title of each, and the time of its last change.
     pub(crate) holding: BTreeMap<String, String>,
     /// Why the rules for tags could not be read.
     pub(crate) unread: Option<ApiError>,
@@ -58,7 +66,7 @@ impl Rule {
         self.body[key_of(self.list)].as_str().unwrap_or_default()
     }
 
-    /// Its list and its name, for people.
+    /// The rule's list and name. The title identifies the rule in messages, in `forge.toml` and in the undo log.
     pub(crate) fn title(&self) -> String {
         format!("{} {}", self.list, self.name())
     }
@@ -70,7 +78,8 @@ impl Rule {
         wanted[key_of(self.list)] = found[key_of(self.list)].clone();
         match config.kind {
             Kind::Gitea => contains(found, &wanted),
-            // Only an editor sees who may bypass a ruleset. For others it must be unchanged.
+            // GitHub shows the bypass list only to tokens that may edit the ruleset. Without the list, require that
+            // the time of the last change is still the one that `gate connect` has recorded.
             Kind::Github if found.get("bypass_actors").is_none() => {
                 wanted["bypass_actors"] = Value::Null;
                 contains(found, &wanted) && config.rules.get(&self.title()).is_some_and(|it| *it == changed_at(found))
@@ -83,10 +92,10 @@ impl Rule {
                     it["access_level"] == 0
                         && ["user_id", "group_id", "deploy_key_id"].iter().all(|id| it[id].is_null())
                 };
-                let moving = [levels("push_access_levels"), levels("create_access_levels")].concat();
+                let movers = [levels("push_access_levels"), levels("create_access_levels")].concat();
                 found["allow_force_push"] != true
-                    && moving.iter().any(is_relay)
-                    && moving.iter().all(|it| is_relay(it) || is_no_one(it))
+                    && movers.iter().any(is_relay)
+                    && movers.iter().all(|it| is_relay(it) || is_no_one(it))
                     && levels("merge_access_levels").iter().all(is_no_one)
             }
         }
@@ -94,9 +103,9 @@ impl Rule {
 
     /// Creates the rule, in place of `found` unless that is null. `relay` names who may push.
     pub(crate) async fn set(&self, api: &Api, relay: &ForgeConfig, found: &Value) -> Result<(), ApiError> {
-        let made = replace(api, self.list, found, &self.body).await?;
-        // GitLab silently drops what its tier or version lacks.
-        if api.config.kind != Kind::Gitlab || self.is_met_by(&made, relay) {
+        let created = replace(api, self.list, found, &self.body).await?;
+        // Check GitLab's answer, because it silently drops the settings that its tier or version does not support.
+        if api.config.kind != Kind::Gitlab || self.is_met_by(&created, relay) {
             Ok(())
         } else {
             Err(ApiError::Settings(format!(
@@ -107,7 +116,7 @@ impl Rule {
     }
 }
 
-/// The member that has the name of a rule in this list.
+/// The JSON member that holds a rule's name in this list.
 fn key_of(list: &str) -> &'static str {
     match list {
         "branch_protections" => "rule_name",
@@ -116,7 +125,7 @@ fn key_of(list: &str) -> &'static str {
     }
 }
 
-/// Replaces a rule of a list by `body`. Null stands for no rule.
+/// Replaces the rule `found` by `body`. If `found` is null, this creates a rule. If `body` is null, it deletes `found`.
 async fn replace(api: &Api, list: &str, found: &Value, body: &Value) -> Result<Value, ApiError> {
     let path = match list {
         "rulesets" | "tag_protections" => format!("{list}/{}", found["id"]),
@@ -134,7 +143,7 @@ async fn replace(api: &Api, list: &str, found: &Value, body: &Value) -> Result<V
     }
 }
 
-/// Makes the rule with this title what the forge has shown `before`. Null removes it.
+/// Restores the rule with this title to `before`, an earlier answer of the forge. Deletes the rule if `before` is null.
 pub(crate) async fn restore(api: &Api, title: &str, before: &Value) -> Result<(), ApiError> {
     let (list, name) = title.split_once(' ').unwrap_or_default();
     let found = read(api, list).await?.into_iter().find(|it| it[key_of(list)] == name && it["inherited"] != true);
@@ -146,8 +155,9 @@ pub(crate) async fn restore(api: &Api, title: &str, before: &Value) -> Result<()
     Ok(())
 }
 
-/// The request that creates a rule as the forge shows it.
+/// Converts a rule, as the forge shows it, to the body of a request that creates the same rule.
 fn request_for(kind: Kind, shown: &Value) -> Value {
+    // Copies only these members, whose names are separated by spaces.
     let only = |from: &Value, names: &str| {
         Value::from_iter(names.split(' ').filter(|name| !from[name].is_null()).map(|name| (name, from[name].clone())))
     };
@@ -157,13 +167,16 @@ fn request_for(kind: Kind, shown: &Value) -> Value {
         Kind::Github => only(shown, "name target enforcement bypass_actors conditions rules"),
         Kind::Gitlab => {
             let mut body = only(shown, "name allow_force_push code_owner_approval_required");
+            // GitLab shows a list such as `push_access_levels`. A request has one role in `push_access_level`, and all
+            // other entries in `allowed_to_push`.
             for right in ["push", "merge", "create", "unprotect"] {
                 let role = format!("{right}_access_level");
                 let mut others = Vec::new();
                 for level in shown[format!("{role}s")].as_array().into_iter().flatten() {
                     let id = ["deploy_key_id", "user_id", "group_id"].into_iter().find(|it| !level[it].is_null());
                     match id {
-                        // The free tier knows only this form.
+                        // The first plain role goes into the single member, which is the only form that the free tier
+                        // knows.
                         None if body[&role].is_null() => body[&role] = level["access_level"].clone(),
                         id => others.push(only(level, id.unwrap_or("access_level"))),
                     }
@@ -171,7 +184,7 @@ fn request_for(kind: Kind, shown: &Value) -> Value {
                 if !others.is_empty() {
                     body[format!("allowed_to_{right}")] = others.into();
                 } else if shown[format!("{role}s")] == json!([]) && right != "unprotect" {
-                    // GitLab's default would admit maintainers.
+                    // Level 0 means "no one". Without a level, GitLab would admit maintainers.
                     body[&role] = 0.into();
                 }
             }
@@ -193,7 +206,7 @@ async fn read(api: &Api, list: &str) -> Result<Vec<Value>, ApiError> {
         found.retain(is_own_ruleset);
         for ruleset in &mut found {
             *ruleset = api.get(&format!("{list}/{}", ruleset["id"])).await?;
-            // Earlier releases have set these patterns too.
+            // Ignore the patterns for ambiguous names, which earlier releases of redlatch have set too.
             if let Some(Value::Array(patterns)) = ruleset.pointer_mut("/conditions/ref_name/include") {
                 patterns.retain(|it| !it.as_str().is_some_and(is_ambiguous));
             }
@@ -206,14 +219,16 @@ fn is_ambiguous(name: &str) -> bool {
     [BRANCHES, TAGS].iter().any(|kind| name.starts_with(&format!("{kind}{AMBIGUOUS}")))
 }
 
-/// Whether GitHub keeps the time of a ruleset's last change when only its bypass list changes. The relay sees only that
-/// time. The test empties one list for a moment, which admits no one.
+/// Tests whether GitHub leaves the time of a ruleset's last change as it is when only the bypass list changes. If so,
+/// the relay cannot notice such a change, because it sees only that time. The test empties one bypass list for a
+/// moment. That is safe, because an empty list admits no one.
 pub(crate) async fn hides_bypass_changes(admin: &Api) -> Result<bool, ApiError> {
     let Some(before) = read(admin, "rulesets").await?.into_iter().rfind(|it| it["bypass_actors"] != json!([])) else {
         return Ok(true);
     };
     let mut body = request_for(Kind::Github, &before);
     let actors = std::mem::replace(&mut body["bypass_actors"], json!([]));
+    // An unchanged time may only mean that the clock has not ticked yet. Then wait before the second change.
     if changed_at(&replace(admin, "rulesets", &before, &body).await?) == changed_at(&before) {
         world::sleep(CHANGE_TIME_STEP).await;
     }
@@ -221,18 +236,20 @@ pub(crate) async fn hides_bypass_changes(admin: &Api) -> Result<bool, ApiError> 
     Ok(changed_at(&replace(admin, "rulesets", &before, &body).await?) == changed_at(&before))
 }
 
-/// Whether another one of these deploy keys can bypass the rulesets.
+/// Whether a deploy key other than the relay's may write. On GitHub, such a key could bypass the rulesets too.
 pub(crate) fn has_other_writer(config: &ForgeConfig, keys: &[Value]) -> bool {
     config.kind == Kind::Github && keys.iter().any(|it| it["id"] != config.deploy_key_id && it["read_only"] != true)
 }
 
-/// The time of a rule's last change, in Unix milliseconds. GitHub shows it in the time zone of the caller.
+/// The time of a rule's last change, in Unix milliseconds. The text itself is not comparable, because GitHub shows the
+/// time in the caller's time zone.
 fn changed_at(rule: &Value) -> String {
     let text = rule["updated_at"].as_str().unwrap_or_default();
     chrono::DateTime::parse_from_rfc3339(text).map_or(text.to_owned(), |it| it.timestamp_millis().to_string())
 }
 
-/// Whether `found` has all members of `wanted`. Lists must have the same length, and a missing one is empty.
+/// Whether `found` has all members of `wanted`. Two arrays must have the same length, but may differ in order. A
+/// missing array is treated as empty.
 fn contains(found: &Value, wanted: &Value) -> bool {
     match (wanted, found) {
         (Value::Object(members), _) => members.iter().all(|(name, it)| contains(&found[name], it)),
@@ -244,7 +261,8 @@ fn contains(found: &Value, wanted: &Value) -> bool {
     }
 }
 
-/// The beginnings of the short names of the protected refs below `kind`.
+/// The prefixes of the short names that need a rule. `kind` is `refs/heads/` or `refs/tags/`. Beside the protected
+/// refs, they cover the fence branches, and the names that git could confuse with a protected branch.
 fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
     let decided = protection.ref_prefixes.iter().map(Text::as_str).chain([FENCES]);
     let mut found: Vec<String> = decided.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect();
@@ -254,16 +272,18 @@ fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
     }
     found.push(AMBIGUOUS.to_owned());
     if kind == TAGS {
-        // Git reads the name `main` as a tag before it reads it as a branch.
+        // Git reads the name `main` as a tag before it reads it as a branch. So protect the branches' names as tags
+        // too.
         let branches = protection.ref_prefixes.iter().filter_map(|it| it.as_str().strip_prefix(BRANCHES));
         found.extend(branches.filter(|it| !it.is_empty()).map(str::to_owned));
     }
     found.sort();
+    // Drop each prefix that a shorter prefix already covers.
     found.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
     found
 }
 
-/// The beginnings of the full names of the refs that the relay moves.
+/// The prefixes of the full names of the refs that the relay moves.
 pub(super) fn moved_prefixes(protection: &ProtectionV1) -> Vec<String> {
     let mut moved: Vec<&str> = protection.ref_prefixes.iter().map(Text::as_str).collect();
     if moved.is_empty() {
@@ -273,7 +293,7 @@ pub(super) fn moved_prefixes(protection: &ProtectionV1) -> Vec<String> {
     moved.into_iter().map(str::to_owned).collect()
 }
 
-/// The relay in a bypass list.
+/// The entry for the relay in a bypass list on GitHub.
 pub(super) fn github_actor(config: &ForgeConfig) -> Value {
     let (kind, id) = match config.app_id {
         0 if config.has_deploy_key() => ("DeployKey", None),
@@ -290,18 +310,20 @@ fn gitlab_pusher(config: &ForgeConfig) -> Value {
     }
 }
 
-/// The rules for a protection.
+/// The rules that the forge must have to enforce a protection.
 fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
     let branches = prefixes(protection, BRANCHES);
     let tags = prefixes(protection, TAGS);
     let account = [&config.account];
     let pusher = [gitlab_pusher(config)];
+    // Makes one rule for each prefix. The rule's name is the prefix, followed by the wildcard `glob`.
     let each = |prefixes: &[String], list, glob, body: Value| {
         let key = key_of(list);
         let rule = |prefix: &String| {
             let mut body = body.clone();
             body[key] = json!(format!("{prefix}{glob}"));
-            // GitLab's manual says that the level "no one" also excludes a deploy key.
+            // GitLab's manual says that the level "no one" also excludes a deploy key. So with a deploy key, leave
+            // that level out.
             if config.deploy_key_id != 0
                 && let Some(members) = body.as_object_mut()
             {
@@ -335,7 +357,8 @@ fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
     .concat()
 }
 
-/// GitHub's two rulesets: what only the relay may do, and what no one may do.
+/// GitHub's two rulesets for either branches or tags. The first restricts the operations `of_relay` to the relay. The
+/// second forbids the operations `of_no_one` to everyone.
 fn rulesets(
     config: &ForgeConfig,
     (target, kind): (&str, &str),
@@ -360,9 +383,10 @@ fn rulesets(
 pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &ProtectionV1) -> Result<Changes, ApiError> {
     let rules = wanted(config, protection);
     let mut changes = Changes::default();
-    let all = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
-    for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, key_of(it.list)))) {
-        let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
+    // The rules that protect all refs serve only to enumerate the forge's lists.
+    let rules_for_all_refs = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
+    for (list, key) in BTreeMap::from_iter(rules_for_all_refs.iter().map(|it| (it.list, key_of(it.list)))) {
+        let wanted_in_list: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
         let found = match read(api, list).await {
             // On GitLab a developer can read only the rules for branches.
             Err(error) if error.is_hidden() && list == "protected_tags" => {
@@ -371,36 +395,45 @@ pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &Protec
             }
             found => found?,
         };
-        let missing =
-            own.iter().filter(|rule| found.iter().all(|it| it[key] != rule.name() || it["inherited"] == true));
+        let missing = wanted_in_list
+            .iter()
+            .filter(|rule| found.iter().all(|it| it[key] != rule.name() || it["inherited"] == true));
         changes.set.extend(missing.map(|it| ((*it).clone(), Value::Null)));
-        found.iter().for_each(|it| changes.judge(config, &own, (list, key), it));
+        found.iter().for_each(|it| changes.judge(config, &wanted_in_list, (list, key), it));
     }
-    // If the forge cannot name the relay, that shows before a rule for people's branches has changed.
+    // Set the rule for the fence branches first. If the forge cannot restrict pushes to the relay, `gate connect` then
+    // fails before it has changed a rule for people's branches.
     changes.set.sort_by_key(|(rule, _)| !rule.name().starts_with(&FENCES[BRANCHES.len()..]));
     Ok(changes)
 }
 
 impl Changes {
-    /// Judges one rule of the forge. Its name is a pattern, except on GitHub, where rules only add up.
-    fn judge(&mut self, config: &ForgeConfig, own: &[&Rule], (list, key): (&str, &str), found: &Value) {
+    /// Compares the rule `found` on the forge with the wanted rules of its list, and records the result in `self`.
+    ///
+    /// On GitLab and Gitea a rule's name is a pattern, and an overlapping rule can weaken a wanted one. On GitHub each
+    /// ruleset only adds restrictions, so only a ruleset with the same name matters.
+    fn judge(&mut self, config: &ForgeConfig, wanted_in_list: &[&Rule], (list, key): (&str, &str), found: &Value) {
         let name = found[key].as_str().unwrap_or_default();
         let title = format!("{list} {name}");
         let is_pattern = config.kind != Kind::Github;
-        // Gitea reads a name between slashes as a regular expression.
+        // The part of the name before its first wildcard. Gitea reads a name between slashes as a regular expression,
+        // which may match any ref.
         let literal_start =
             if name.starts_with('/') { "" } else { name.split(['*', '?', '[', '{']).next().unwrap_or_default() };
         let has_wildcard = is_pattern && literal_start != name;
         let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();
-        // A wanted rule that covers all refs of the found one, and a wanted rule whose refs the found one may cover.
-        let wider =
-            own.iter().find(|rule| rule.name() == name || (is_pattern && literal_start.starts_with(&prefix(rule))));
-        let narrower = own.iter().find(|rule| has_wildcard && prefix(rule).starts_with(literal_start));
+        // `wider` is a wanted rule that covers all refs of the found rule. `narrower` is a wanted rule whose refs the
+        // found rule may cover.
+        let wider = wanted_in_list
+            .iter()
+            .find(|rule| rule.name() == name || (is_pattern && literal_start.starts_with(&prefix(rule))));
+        let narrower = wanted_in_list.iter().find(|rule| has_wildcard && prefix(rule).starts_with(literal_start));
         match (wider, narrower) {
-            // Only a group's owners can change an inherited rule.
+            // Only a group's owners can change an inherited rule. If it is too weak, it is an obstacle.
             (Some(rule), _) | (_, Some(rule)) if found["inherited"] == true => {
                 self.obstacles.extend((!rule.is_met_by(found, config)).then_some(title));
             }
+            // The found rule covers only protected refs, and is too weak: replace it, and keep its name.
             (Some(rule), _) if !rule.is_met_by(found, config) => {
                 let mut rule = (*rule).clone();
                 rule.body[key] = json!(name);
@@ -409,7 +442,9 @@ impl Changes {
             (Some(rule), _) if rule.name() == name => {
                 self.holding.insert(title, changed_at(found));
             }
+            // An earlier `gate connect` has set the found rule, but it is not wanted any more.
             (None, _) if config.rules.contains_key(&title) => self.stale.push((title, found.clone())),
+            // The found rule is too weak, and also covers other refs, so people must narrow it.
             (None, Some(rule)) if !rule.is_met_by(found, config) => self.obstacles.push(title),
             _ => {}
         }
@@ -426,11 +461,15 @@ impl Changes {
     }
 }
 
-/// What the relay's own token shows of the protection: its weakness, and what stays unknown.
+/// Checks the forge's rules with the relay's own token. `decided` is the protection that the journal has now.
+///
+/// Returns two texts, which are empty if all is well. The first is the weakness: why others can move a protected ref.
+/// The second says what the relay cannot find out.
 pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
-    // A new decision of persons is no weakening by the forge, and must raise no RED.
-    let set = connected(&api.config, decided);
-    let (mut weakness, mut unknown) = observe_rules(api, &set, refs).await?;
+    // Compare with the protection that `gate connect` has set. If persons have decided on another one since then, the
+    // forge has weakened nothing, so the difference must raise no RED.
+    let installed = connected(&api.config, decided);
+    let (mut weakness, mut unknown) = observe_rules(api, &installed, refs).await?;
     let mut add_unknown = |part: &str| unknown = format!("{unknown}; {part}").trim_start_matches("; ").to_owned();
     if api.config.hides_bypass_changes {
         add_unknown("this GitHub does not show the relay when a bypass list changes");
@@ -447,7 +486,7 @@ pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> R
             Ok(_) => {}
         }
     }
-    Ok((weakness, if set == *decided { unknown } else { OUTDATED.to_owned() }))
+    Ok((weakness, if installed == *decided { unknown } else { OUTDATED.to_owned() }))
 }
 
 /// The protection that `gate connect` has set.
@@ -455,7 +494,8 @@ pub(crate) fn connected(config: &ForgeConfig, decided: &ProtectionV1) -> Protect
     ProtectionV1 { ref_prefixes: config.protected.iter().map(|it| Text::lossy(it)).collect(), ..decided.clone() }
 }
 
-/// Returns the weakness of the rules, and what stays unknown. If the rules are hidden, it asks about single branches.
+/// Returns the weakness of the rules, and what stays unknown. If the relay may not read the rules, it asks the forge
+/// whether single branches are marked as protected.
 async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
     if api.get("").await?["archived"] == true {
         return Err(ApiError::Unavailable("has archived the repository".to_owned()));
@@ -473,9 +513,11 @@ async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Res
         }
     }
     let folder = if api.config.kind == Kind::Gitlab { "repository/branches" } else { "branches" };
-    let ruled = prefixes(protection, BRANCHES);
-    let mut branches: Vec<_> =
-        refs.keys().filter(|it| ruled.iter().any(|prefix| it.starts_with(&format!("{BRANCHES}{prefix}")))).collect();
+    let protected_prefixes = prefixes(protection, BRANCHES);
+    let mut branches: Vec<_> = refs
+        .keys()
+        .filter(|it| protected_prefixes.iter().any(|prefix| it.starts_with(&format!("{BRANCHES}{prefix}"))))
+        .collect();
     branches.sort_by_key(|it| (it.starts_with(FENCES), it.len()));
     let mut unknown =
         "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected"

@@ -1,4 +1,9 @@
 //! The refs of a repository on a forge. Git reads and moves them, through a bare repository in the gate's state.
+//!
+//! `Store` implements the trait `Forge`, through which `redlatch-gate` lands and reverts on a forge. Each protected ref
+//! has a *fence*: a helper branch that every landing moves in the same atomic push. Once the fence has moved, a delayed
+//! earlier push fails. The message of the fence's commit records the marker of a landing, and whether the fence is
+//! *closed* for that landing, which means that the relay has given it up.
 
 mod logs;
 mod rehearsal;
@@ -38,12 +43,13 @@ const FETCH_WAIT: Duration = Duration::from_secs(3);
 /// What GitHub and GitLab say when they reject a push because of their own fault.
 const OUTAGES: [&str; 3] = ["(failure)", "Internal Server Error", "Internal API unreachable"];
 
-/// The subject of each commit of a fence. Most CI services and hosts of web sites build no commit that begins so.
+/// The subject of each commit of a fence. Most CI services and hosts of web sites skip a commit marked `[skip ci]`.
 const FENCE_SUBJECT: &str = "[skip ci] Move a fence of redlatch";
-/// Vercel ignores that mark, and reads this file in the pushed branch.
+/// The file `vercel.json` in each commit of a fence. Vercel ignores `[skip ci]`, but obeys this file.
 const VERCEL_SETTINGS: &str = "{ \"git\": { \"deploymentEnabled\": false } }\n";
 
-/// One update in a push: a ref, the object that it must have, and its new object. Empty means none.
+/// One update in a push: the ref, the id that it must have before, and its new id. An empty old id means that the ref
+/// must not exist. An empty new id deletes the ref.
 type Update<'a> = (&'a str, &'a [u8], &'a [u8]);
 
 /// A repository on a forge.
@@ -52,9 +58,9 @@ pub(crate) struct Store {
     git: Git,
     api: Arc<Api>,
     organism: OrganismId,
-    /// Whether candidates may contain submodule entries. `None` if the nodes have not said it.
+    /// Whether candidates may contain submodule entries. `None` until the nodes have supplied this setting.
     pub(crate) allows_submodules: Option<bool>,
-    /// The rules for pull requests. `None` if the nodes have not said them.
+    /// The rules for pull requests. `None` until the nodes have supplied them.
     pub(crate) rules: Option<ForgeRulesV1>,
     /// Locked while a candidate is fetched.
     pub(crate) fetching: Arc<Mutex<()>>,
@@ -77,13 +83,13 @@ impl Store {
             fetching: Arc::default(),
         };
         if !folder.join("HEAD").exists() {
-            let is_long = store.refs(false)?.values().any(|it| it.len() == 32);
+            let is_sha256 = store.refs(false)?.values().any(|it| it.len() == 32);
             store.git.run(&[
                 "init",
                 "-q",
                 "--bare",
                 "--template=",
-                if is_long { "--object-format=sha256" } else { "--object-format=sha1" },
+                if is_sha256 { "--object-format=sha256" } else { "--object-format=sha1" },
             ])?;
         }
         Ok(store)
@@ -94,7 +100,8 @@ impl Store {
         Store { api, ..self.clone() }
     }
 
-    /// Git with the login in its variables, because other users can read arguments.
+    /// A git command that logs in to the forge, and may run for at most `limit`. The login is passed in environment
+    /// variables, because other users of the machine can read a process's arguments.
     fn remote(&self, limit: Duration) -> Result<Git, GateError> {
         let config = &self.api.config;
         let login = BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?));
@@ -132,24 +139,26 @@ impl Store {
         Ok(GatedRepository { pull_requests: Some(Arc::new(pulls)), ..gated })
     }
 
-    /// Whether the forge still takes the relay's pushes. No ref moves.
+    /// Tests that the forge still accepts the relay's pushes, without moving a ref. The error says why it does not.
     pub(crate) fn probe(&self) -> Result<(), String> {
         let remote = self.remote(ANSWER_TIMEOUT).map_err(|_| "cannot read its token")?;
         redlatch_client::access::probe_push(remote, &self.api.config.url)
     }
 
-    /// The branches and tags, or all refs.
+    /// Lists all refs on the forge if `is_all`, and otherwise only the branches and tags.
     pub(crate) fn refs(&self, is_all: bool) -> Result<Refs, GateError> {
         let kinds: &[&str] = if is_all { &["--refs"] } else { &["--refs", "--heads", "--tags"] };
         let arguments = [&["ls-remote"], kinds, &["--end-of-options", &self.api.config.url]].concat();
         Ok(git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?))
     }
 
-    /// Fetches a commit unless it is here, and returns its checked content.
+    /// Fetches a commit unless the local repository has it. Returns its id, and its content after checking it against
+    /// the id.
     fn commit(&self, id: &[u8]) -> Result<(ObjectId, Vec<u8>), GateError> {
         let (id, format) = ObjectId::of_bytes(id).ok_or(Refused::IntentMismatch)?;
         if self.git.resolve(&id.to_string(), format).is_err() {
-            // A ref keeps the next fetch small.
+            // Store the commit under a ref, so that the next fetch need not transfer its history again. The ref is
+            // named after the id's first digit, so there are at most 16 such refs.
             let spec = format!("+{id}:refs/kept/{}", &id.to_string()[..1]);
             self.remote(FETCH_TIMEOUT)?.run(&checked_fetch(&[
                 "-q",
@@ -164,8 +173,8 @@ impl Store {
         Ok((id, content))
     }
 
-    /// Fetches a candidate. `None` if the forge does not have it. A long fetch goes on in the background, so that it delays
-    /// no stop.
+    /// Fetches a candidate. `None` if the forge does not have it. If the fetch takes longer than `FETCH_WAIT`, this
+    /// returns `Unavailable`, and the fetch goes on in the background. So a long fetch delays no stop.
     async fn candidate(&self, id: &Bytes) -> Result<Option<ObjectId>, GateError> {
         let busy = || GateError::Unavailable("a candidate is still being fetched".to_owned());
         let store = self.clone();
@@ -180,7 +189,8 @@ impl Store {
         world::timeout(FETCH_WAIT, fetch).await.map_err(|_| busy())?
     }
 
-    /// Whether a landing brings only the commits, trees and lines that its intent lists.
+    /// Whether a landing adds only the commits, trees and lines that its intent lists. If the list names no base, the
+    /// forge's default branch is the base.
     fn brings_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
         let mut base = Some(listed.base.0.clone()).filter(|it| !it.is_empty());
         if base.is_none() {
@@ -212,7 +222,7 @@ impl Store {
         self.new_commit(&self.fence_tree("")?, &from.head.0, &message)
     }
 
-    /// The files of a fence, with these further lines for `git mktree`.
+    /// Writes the tree of a fence's commit, and returns its id. `entries` has further lines for `git mktree`.
     fn fence_tree(&self, entries: &str) -> Result<String, GateError> {
         let settings = self.write(&["hash-object", "-w", "--stdin"], VERCEL_SETTINGS)?;
         self.write(&["mktree"], &format!("{entries}100644 blob {settings}\tvercel.json\n"))
@@ -242,7 +252,8 @@ impl Store {
         self.push_all(&[update], None).map_err(|it| GateError::Unavailable(format!("cannot move {}: {it}", update.0)))
     }
 
-    /// Deletes refs that are still at their objects in `refs`, and packs the own repository if it needs that.
+    /// Deletes the refs `names` on the forge, provided that they still have the ids listed in `refs`. Also lets git
+    /// pack the local repository if necessary.
     pub(crate) fn remove(&self, names: &[String], refs: &Refs) -> Result<(), GateError> {
         for names in names.chunks(100) {
             let updates: Vec<Update<'_>> =
@@ -259,7 +270,7 @@ impl Store {
         Ok(String::from_utf8_lossy(self.git.run_with_input(arguments, input.as_bytes())?.trim_ascii()).into_owned())
     }
 
-    /// What the forge has against a landing.
+    /// Returns why the state of the pull request on the forge forbids this landing, or `None` if nothing does.
     async fn objection_of(
         &self,
         intent: &SovereignActionIntentV1,
@@ -274,16 +285,18 @@ impl Store {
         if let Some(objection) = self.api.objection(&Landing { land, pull_request, requested, demand }).await? {
             return Ok(Some(objection.to_string()));
         }
-        // The queue builds only the requested head. Any other commit could add what no reviewer has seen.
+        // Reviewers have seen the pull request's head. The landing adds nothing else if it moves the branch to exactly
+        // that head, or if the queue has built the commit from that head. Any other commit must contain the head, and
+        // passes only if no approvals are needed, because it could add what no reviewer has seen.
         let head = requested.map_or(&land.new, |it| &it.head);
-        let Some(other) = pull_request.filter(|it| it.head != *head) else {
+        let Some(pull) = pull_request.filter(|it| it.head != *head) else {
             return Ok(None);
         };
-        let (other_head, _) = self.commit(&other.head.0)?;
-        Ok(if self.git.is_ancestor(&other_head, new)? {
+        let (pull_head, _) = self.commit(&pull.head.0)?;
+        Ok(if self.git.is_ancestor(&pull_head, new)? {
             (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned())
         } else {
-            Some(format!("pull request {} is not a part of the commit", other.number))
+            Some(format!("pull request {} is not a part of the commit", pull.number))
         })
     }
 }
@@ -292,25 +305,29 @@ fn id_bytes(id: &str) -> Result<Vec<u8>, GateError> {
     Ok(hex::decode(id).map_err(|_| GitError::Unreadable("hash-object"))?)
 }
 
-/// The fence of a ref. Its name has no slash, so that no two names conflict.
+/// The name of a ref's fence. It uses a digest of the ref's name, which has no slash, so that one fence's name is never
+/// a folder of another's.
 fn fence_of(reference: &Text) -> String {
     format!("{FENCES}{}", &Digest::of(reference.as_str().as_bytes()).to_string()[..16])
 }
 
-/// Only an answer about a ref, or a refusal before anything was sent, shows that a push has ended.
+/// Classifies a failed push by git's output. The push has certainly failed only if the forge has answered about a ref,
+/// or if git has refused before it sent anything. Every other failure is `Lost`: the push may still take effect.
 pub(super) fn push_failure(messages: &str) -> PushFailure {
     let has = |part: &str| messages.contains(part);
-    let of_forge = messages
+    let forge_message = messages
         .lines()
         .filter_map(|it| it.strip_prefix("remote:"))
         .map(str::trim)
         .rfind(|it| it.len() > "error:".len());
-    let reason = of_forge.map_or_else(|| git::reason(messages), redlatch_client::escape::line);
+    let reason = forge_message.map_or_else(|| git::reason(messages), redlatch_client::escape::line);
+    let is_outage =
+        OUTAGES.into_iter().any(has) && !["declined due to", "(refusing to", "error: GH0"].into_iter().any(has);
     if has("(stale info)") || has("cannot lock ref") {
         PushFailure::Stale
     } else if has("does not support --atomic") {
         PushFailure::Rejected("the forge cannot push atomically".to_owned())
-    } else if OUTAGES.into_iter().any(has) && !["declined due to", "(refusing to", "error: GH0"].into_iter().any(has) {
+    } else if is_outage {
         PushFailure::Lost(reason)
     } else if has("[remote rejected]") || has("[rejected]") {
         PushFailure::Rejected(format!("the forge has refused the push: {reason}"))
@@ -347,6 +364,7 @@ impl Forge for Store {
     fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
         let reference = &order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference;
         let head = self.head(reference)?;
+        // Revert only if the branch still has the files of the landing.
         if head.is_empty() || !self.has_same_files(&head, &order.new.0)? {
             return Ok(());
         }
@@ -384,13 +402,14 @@ impl Forge for Store {
     }
 
     async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
-        let next = self.fence_commit(from, marker, false).map_err(|it| PushFailure::Lost(it.to_string()))?;
+        let is_closed = false;
+        let next_fence = self.fence_commit(from, marker, is_closed).map_err(|it| PushFailure::Lost(it.to_string()))?;
         let store = self.clone();
         let wanted = wanted.clone();
         let from = from.head.clone();
         world::blocking(move || {
             let Move { reference, old, new } = &wanted;
-            store.push_all(&[(reference.as_str(), &old.0, &new.0), (&fence_of(reference), &from.0, &next)], None)
+            store.push_all(&[(reference.as_str(), &old.0, &new.0), (&fence_of(reference), &from.0, &next_fence)], None)
         })
         .await
     }

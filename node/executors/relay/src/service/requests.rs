@@ -1,11 +1,15 @@
-//! Lets pull requests drive their landings.
+//! Connects the pull requests on a forge with the landing queue, in both directions. The relay calls `Requests::update`
+//! every few seconds, and each call is one *round*.
 //!
 //! ```text
 //!   open pull requests ─▶ `watch`: comments, labels, objections ─▶ landing queue
 //!   journal ─▶ `attempts` ─▶ `story` ─▶ `page`: one comment, one status, and replies to orders
 //! ```
 //!
-//! The journal and the forge have all that this needs, so the relay stores nothing.
+//! An *order* is a comment or label that asks for a landing, or cancels one. A *page* is what the relay shows on one
+//! pull request. An *invitation* is the commit status that says how to land a pull request, before anyone has asked.
+//!
+//! The journal and the forge hold all the state, so this code stores nothing on disk.
 
 mod attempts;
 mod page;
@@ -32,7 +36,7 @@ use attempts::Attempts;
 use page::{Invitation, Page};
 use watch::Watch;
 
-/// How many leaves before its start the relay reads, to finish what it has begun.
+/// After a start, the relay reads this many of the latest leaves, to finish the work that it had begun before.
 const LEAVES_BACK: u64 = 5_000;
 /// How long the relay waits for another leaf.
 const LEAF_WAIT: Duration = Duration::from_millis(50);
@@ -43,11 +47,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(30 * 60);
 const FIRST_LOOKS_MAX: usize = 3;
 /// How many invitations one round reads or writes.
 const INVITATIONS_MAX: usize = 3;
-/// The share of the writing calls up to which the relay writes what no landing needs, and up to which it writes that on
-/// an idle pull request.
+/// The relay makes writes that no landing needs only while less than this share of the limit on writing calls is used.
 const OPTIONAL_WRITES_PERCENT: usize = 60;
+/// The lower share that applies to such writes on an idle pull request.
 const IDLE_WRITES_PERCENT: usize = 25;
-/// The oldest order that is carried out, in milliseconds.
+/// The relay ignores orders that are older than this, in milliseconds.
 const ORDER_AGE_MS_MAX: u64 = 60 * 60 * 1_000;
 
 /// What one round knows.
@@ -78,7 +82,8 @@ impl Round<'_> {
         all.filter(move |it| it.pull_request().is_some_and(|pull| pull.number == number))
     }
 
-    /// Whether a pull request can have no order that counts. A new label need not change its time.
+    /// Whether a pull request needs no attention: it has no open request, and cannot have a recent order. A pull
+    /// request with the label is never idle, because adding a label need not change `updated_at`.
     fn is_idle(&self, pull: &PullRequest) -> bool {
         let is_old = pull.updated_at < world::now_unix_ms().saturating_sub(ORDER_AGE_MS_MAX);
         is_old && !pull.has_label && self.entries_of(pull.number).next().is_none()
@@ -90,7 +95,7 @@ impl Round<'_> {
     }
 }
 
-/// The pause after a failure.
+/// Delays retries after a failure. Holds the time of the last failure and the pause, or `None` after a success.
 #[derive(Default)]
 struct Backoff(Option<(Monotonic, Duration)>);
 
@@ -111,7 +116,8 @@ impl Backoff {
     }
 }
 
-/// What the relay remembers of one pull request. A refused comment must not keep it from reading.
+/// What the relay remembers of one pull request. Each kind of work has its own backoff, so that a refused comment
+/// does not keep the relay from reading orders.
 #[derive(Default)]
 struct Tracked {
     watch: Watch,
@@ -125,11 +131,12 @@ struct Tracked {
 #[derive(Default)]
 pub(super) struct Requests {
     journal: Option<(Client, Tail)>,
-    /// The next leaf, after the nodes have failed.
+    /// The position of the next leaf. Reading resumes there after the connection to the nodes has failed.
     position: Option<u64>,
     attempts: Attempts,
     open: OpenPulls,
     tracked: BTreeMap<u64, Tracked>,
+    /// The last logged error, or empty after a success.
     fault: String,
 }
 
@@ -168,6 +175,7 @@ impl Requests {
 
         let mut result = Ok(());
         let mut first_looks = 0;
+        // Also visit the closed pull requests whose page is not final yet.
         let closed = self.attempts.unfinished().into_iter().filter(|it| !numbers.contains(it)).map(|it| (it, None));
         for (number, pull) in open.iter().map(|it| (it.number, Some(it))).chain(closed) {
             let is_first_look = !self.tracked.contains_key(&number) && !pull.is_some_and(|it| round.is_idle(it));
@@ -181,7 +189,7 @@ impl Requests {
         result.and(self.invite(round, &open).await)
     }
 
-    /// Gives a status to some of the pull requests that the relay could land.
+    /// Sets the invitation on pull requests for protected branches, on at most `INVITATIONS_MAX` in one round.
     async fn invite(&mut self, round: &Round<'_>, open: &[PullRequest]) -> Result<(), Failure> {
         let rules = round.forge_rules();
         let mut result = Ok(());
@@ -202,7 +210,7 @@ impl Requests {
         result
     }
 
-    /// Returns a client with the gate's identity.
+    /// Applies all new leaves of the journal to `attempts`. Returns a client with the gate's identity.
     async fn read_leaves(&mut self, config: &Path, repository: &Name) -> Result<Client, Failure> {
         let (client, mut tail) = match self.journal.take() {
             Some(journal) => journal,
@@ -226,7 +234,8 @@ impl Requests {
     }
 }
 
-/// A client with the gate's identity, and the journal from `position`, or else from shortly before its end.
+/// Returns a client with the gate's identity, and a reader of the journal. The reader starts at `position`, or else
+/// `LEAVES_BACK` leaves before the end.
 async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Failure> {
     let client = redlatch_executor::config::client(config)?.for_call().await?;
     let size = client.signed_status().await?.record().tree_size;

@@ -1,6 +1,10 @@
 //! Asks the brain where a worker's task begins. A run goes on unchanged if the brain is missing, slow or fails.
 //!
-//! The brain reads the worker's own checkout. The journal has no member for its answers, so the run's log names them.
+//! The query `north` returns the places in the code at which to start, and `context` returns their source. The answers
+//! become *advice* in the program's prompt.
+//!
+//! The brain reads the worker's own checkout. The journal has no field for the answers, so the run's log records their
+//! digests.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -19,11 +23,11 @@ use super::prompt::Advice;
 const SOURCE_BYTES_MAX: u32 = 8_000;
 /// A longer answer stays out of the prompt.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
-/// The end of the run also ends the brain.
+/// The time limit of one query. It can be long, because the query is cancelled anyway when the run ends.
 const TIME_LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// Starts `run` with the answers and `notes` that have come after `wait`. A slow ingest goes on while `run` does, so
-/// that the next run finds its snapshot.
+/// Waits at most `wait` for the brain's answers and for `notes`, and then calls `run` with the advice that has arrived.
+/// If the brain is still indexing the checkout, it continues during `run`, so that the next run finds a finished index.
 pub(super) async fn before<T, F: Future<Output = T>>(
     brain: Option<Brain>,
     notes: impl Future<Output = Option<Advice>>,
@@ -59,7 +63,8 @@ pub(super) async fn before<T, F: Future<Output = T>>(
     }
 }
 
-/// The answer of `north`, and the `context` that it suggests. Nothing if the brain abstains.
+/// Asks the query `north`, and then the query `context` if the first answer suggests it. Returns no advice if there is
+/// no brain, or if the brain abstains.
 async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<Advice>, Failure> {
     let Some(brain) = brain else { return Ok(Vec::new()) };
     let task = task.to_owned();

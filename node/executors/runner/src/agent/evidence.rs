@@ -1,4 +1,8 @@
-//! A reviewer's jobs outside runs: the review of a release, and the sealed verdicts by which it is measured.
+//! A reviewer's jobs outside runs: the review of a release, and sealed verdicts on landings.
+//!
+//! A *sealed verdict* measures the reviewer. The reviewer judges a landing that persons decide, and at first sends only
+//! the hash of its verdict, the *seal*. It reveals the verdict once it has proof that the persons have decided. So
+//! neither side can copy from the other, and their agreement is evidence of the reviewer's quality.
 //!
 //! ```text
 //!   landing ─▶ program ─▶ inbox, on disk ─▶ Seal ─▶ persons decide, proven ─▶ Reveal
@@ -25,7 +29,7 @@ use super::{Agent, failure};
 
 /// How long the program may take for a landing. The reviews of runs wait meanwhile.
 const LANDING_SECONDS: u64 = 10 * 60;
-/// Sealed verdicts belong to no mission, so their limit in tokens is for a day.
+/// Sealed verdicts belong to no mission, so `tokens_max` applies to each day.
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 fn prompt(role: Role, material: &Material) -> Prompt<'_> {
@@ -53,6 +57,7 @@ impl Agent {
         Ok(())
     }
 
+    /// Asks the provider for a verdict. Rejects without asking if the material is already known to have a defect.
     async fn verdict(
         &self,
         id: Digest,
@@ -84,6 +89,7 @@ impl Agent {
         let permit = self.permit(assignment, &AccessV1::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
+        // Terms with a build, threats or a metric demand that an approval names its provider and model.
         if manifest.terms.is_of_build_level() {
             self.provider.check_names(&permit)?;
         }
@@ -97,7 +103,8 @@ impl Agent {
         let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
         let names = self.provider.names(&permit);
         let mut review = permit.settle(assignment).await.and(review)?;
-        // A journal that records no usage has no field for the names either.
+        // Add the names of the provider and the model, if they were asked. A feature level that records no usage has no
+        // field for these names either.
         if assignment.records_usage() && material.defect.is_none() {
             let stated = review.release_optional.get_or_insert_default();
             [stated.provider, stated.model] = names;
@@ -109,19 +116,23 @@ impl Agent {
         }
     }
 
-    /// The file of a verdict. Its extension is the state time until which the journal can ask for it, also after a recovery.
+    /// The inbox file of a sealed verdict. Its extension is the state time until which the file must be kept: until
+    /// then the journal can ask for the verdict, even a second time after a recovery.
     fn verdict_file(&self, landing: &ProvenLanding) -> PathBuf {
         let until = landing.intent.expires_at.saturating_add(SEAL_TTL_MS);
         self.inbox.join(format!("{}.{until}", landing.intent.digest()))
     }
 
-    /// Stores the verdict before its seal is sent, so that a restart can still show it.
+    /// Judges a landing, and returns the seal of the verdict. Stores the verdict first, so that it can still be
+    /// revealed after a restart.
     async fn seal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
         let landing = self.client.proven_landing(intent).await?;
         let entry = self.verdict_file(&landing);
         if !entry.exists() {
             self.provider.check_tries(intent.0)?;
-            remove_expired(&self.inbox, landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX));
+            // The journal has accepted this intent, so its clock has reached at least this time.
+            let earliest_state_time = landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX);
+            remove_expired(&self.inbox, earliest_state_time);
             let material = landing.material(self.provider.folder()).await?;
             let prompt = prompt(Role::Landing, &material);
             let permit = Permit::of_operator(self.allowance(&format!("day-{}", world::now_unix_ms() / DAY_MS))?);
@@ -140,7 +151,8 @@ impl Agent {
     }
 }
 
-/// Removes the verdicts that the journal no longer accepts at state time `now`. A file that stays does no harm.
+/// Removes the verdicts that the journal no longer accepts at state time `now`. Ignores errors, because a file that
+/// stays does no harm.
 fn remove_expired(inbox: &Path, now: u64) {
     for path in fs::read_dir(inbox).into_iter().flatten().flatten().map(|it| it.path()) {
         let until = path.extension().and_then(|it| it.to_str()?.parse::<u64>().ok());

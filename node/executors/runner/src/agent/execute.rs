@@ -1,8 +1,12 @@
-//! The worker's part of a run.
+//! The worker's part of a run, which is one attempt at a mission's step. The worker lets its program edit a checkout,
+//! commits the change, and reports the commit to the journal.
 //!
 //! ```text
 //!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ setup ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
 //! ```
+//!
+//! The capitalised words are reports to the journal. The *contract* has the terms of the step. The *packet* is the task
+//! and context for the program, and the *debrief* is the report on the attempt.
 
 use std::fs;
 use std::sync::Arc;
@@ -35,6 +39,7 @@ struct Execution<'a> {
     packet: Packet,
 }
 
+/// The report that a run has failed. The reason replaces the debrief's outcome.
 fn failed(Fault(end, reason): Fault, debrief: DebriefV1) -> RunActV1 {
     tracing::warn!(%end, reason, "a run has failed");
     let outcome = LongText::lossy(&reason.chars().take(2_000).collect::<String>());
@@ -42,8 +47,10 @@ fn failed(Fault(end, reason): Fault, debrief: DebriefV1) -> RunActV1 {
 }
 
 impl Agent {
+    /// Executes a run, and reports its commit or its failure.
     pub(super) async fn execute(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), DebriefV1::default()));
+        // The run has started before, but this service is not executing it any more. A run never starts twice.
         if assignment.run()?.phase != RunPhase::Dispatching {
             self.check_acknowledged(assignment)?;
             return fail(RunEnd::Lost, "the worker has restarted, or has lost the nodes").await;
@@ -91,7 +98,8 @@ impl Agent {
         assignment.report(act).await
     }
 
-    /// The brain of the base commit, if its program is installed. Its snapshots stay out of the checkout, for later runs.
+    /// The brain for the base commit, or `None` if the brain's executable is not installed. Its snapshots are stored
+    /// outside the checkout, so that later runs can reuse them.
     fn brain(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Option<Brain> {
         let cache = format!("brain-{}", Digest::of(contract.place.as_str().as_bytes()));
         let brain = Brain::of_clone(checkout.tree()).ok()?;
@@ -99,6 +107,7 @@ impl Agent {
         Some(brain.option("--cache", self.provider.folder().join(cache)))
     }
 
+    /// Checks that this host can do the work. Returns the program's permit and a checkout.
     async fn prepare<'a>(
         &self,
         assignment: &'a Arc<Assignment>,
@@ -111,7 +120,7 @@ impl Agent {
         Ok((permit, assignment.check_out_head(self.provider.folder(), contract).await?))
     }
 
-    /// Stores the execution id, and then gets the journal's permission to start.
+    /// Records the run in the inbox, and then gets the journal's permission to start. Returns the program's packet.
     async fn acknowledge(
         &self,
         assignment: &Assignment,
@@ -122,13 +131,15 @@ impl Agent {
         let is_first = !entry.exists();
         file::replace_file(&entry, b"", Access::Private)?;
         let started = assignment.start(contract, checkout).await;
-        // Another process with this key may have started the run. Only that process can report about it.
+        // Another process with this key may have started the run. Only that process can report about the run, so remove
+        // the inbox file if the journal has refused this first attempt.
         if is_first && started.as_ref().is_err_and(|it| it.refusal.is_some()) {
             fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?;
         }
         started
     }
 
+    /// Fails unless the inbox shows that this service has begun the run.
     fn check_acknowledged(&self, assignment: &Assignment) -> Result<(), Failure> {
         let unknown =
             || failure(format!("run {} has started on another host, or with another `data` folder", assignment.id));
@@ -149,15 +160,16 @@ impl Agent {
                 return Err(failure(format!("process {process} of run {id} still exists")));
             }
         }
-        if let Some(left) = self.provider.sandbox().leftover(&id)? {
-            return Err(failure(format!("the checkout {} still exists", left.display())));
+        if let Some(leftover) = self.provider.sandbox().leftover(&id)? {
+            return Err(failure(format!("the checkout {} still exists", leftover.display())));
         }
         assignment.report(RunActV1::Clean).await
     }
 }
 
 impl Execution<'_> {
-    /// Stores log, cost and commit, and removes the checkout. Returns the report, unless the run has ended already.
+    /// Stores log, cost and commit, and removes the checkout. Returns the report for the journal, or `None` if the
+    /// program has delegated a part, which has ended the run already.
     async fn finish(
         self,
         log: &[u8],
@@ -169,7 +181,8 @@ impl Execution<'_> {
             log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
             ..DebriefV1::default()
         };
-        // The report about a limit has no debrief, so notes tell the founder where the log and the change are.
+        // If the budget or the token limit has ended the program, `settle` reports that and returns an error. That
+        // report has no debrief, so add notes to the mission that tell the founder where the log and the change are.
         if permit.shortage().is_some() {
             if let Some(log) = debrief.log_optional {
                 let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
@@ -199,7 +212,7 @@ impl Execution<'_> {
         self.assignment.note_unfinished(&commit).await
     }
 
-    /// Commits the patch in the checkout. Refuses a change with a key.
+    /// Commits the patch in the checkout. Refuses a change that contains one of the provider's keys.
     async fn commit(&self, output: &Output, debrief: &DebriefV1) -> Result<(Bytes, Change), Failure> {
         let commit = self.checkout.commit(&output.patch, &self.message(debrief))?;
         let change = self.checkout.change(&commit).await?;
@@ -210,7 +223,8 @@ impl Execution<'_> {
         Ok((commit, change))
     }
 
-    /// The commit, once the gate has it. `None` if the program has delegated a part, which ends this run.
+    /// Commits and checks the program's change, pushes it to the git gate, and returns the commit's id. Returns `None`
+    /// if the program has delegated a part, which ends this run.
     async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
         let output = output?;
         let checkout = &self.checkout;
@@ -232,8 +246,9 @@ impl Execution<'_> {
                 format!("{} is outside the permitted paths", escape::value(path)),
             ));
         }
-        // Refuse the same files as in the rejected attempt, unless the last finding is a person's answer. Otherwise a
-        // worker could ask again until a check happens to pass, or a reviewer to approve.
+        // Refuse a commit with the same files as the rejected previous attempt, unless the last finding is a person's
+        // answer. Otherwise a worker could deliver the same files until a check happens to pass, or a reviewer
+        // approves.
         if let Some((previous, RunEnd::ChangeRequested | RunEnd::CheckFailed)) = &self.packet.previous
             && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)
@@ -248,7 +263,8 @@ impl Execution<'_> {
         Ok(Some(commit))
     }
 
-    /// The execution id makes each commit unique, so no result of an earlier attempt counts for it.
+    /// The commit message. It includes the run's id, which makes each commit unique. So a check or review of an earlier
+    /// attempt never applies to this commit.
     fn message(&self, debrief: &DebriefV1) -> String {
         let sentence = self.packet.task.split(". ").next().unwrap_or_default();
         let subject: String = sentence.trim_end_matches('.').chars().take(SUBJECT_CHARS_MAX).collect();

@@ -1,4 +1,8 @@
 //! Duties that only read: the review of a commit, and the answers in a panel. What the program changes is thrown away.
+//!
+//! In a *panel*, several *members* answer one question independently. Each member first sends only the hash of its
+//! answer, the *seal*, and reveals the answer when no member can seal any more. Then the *chair* chooses or combines
+//! the answers.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +17,8 @@ use redlatch_types::{Canonical, Digest};
 use super::prompt::{Prompt, Role};
 use super::{Agent, failure};
 
-/// The verdict about a commit that an honest worker does not deliver.
+/// A rejection that needs no question to the program. It is for a commit that no honest worker would deliver, such as
+/// one that changes a forbidden path.
 pub(super) fn rejection(reason: &str) -> ReviewV1 {
     ReviewV1 {
         verdict: ReviewVerdict::Reject,
@@ -23,12 +28,13 @@ pub(super) fn rejection(reason: &str) -> ReviewV1 {
     }
 }
 
-/// A stored verdict, and the salt of its seal.
+/// Reads a verdict and the salt of its seal from a file in the inbox.
 pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
     Canonical::from_canonical(&file::read_file(entry)?).map_err(|_| failure(format!("{} is damaged", entry.display())))
 }
 
-/// Records a try without a verdict. The journal refuses that if the duty has ended meanwhile.
+/// Tells the journal that an attempt has produced no verdict. A failure is only logged, because the journal refuses the
+/// report if the duty has ended meanwhile.
 pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
     if assignment.records_usage()
         && let Err(failure) = assignment.report(RunActV1::NoVerdict(Text::lossy(reason))).await
@@ -38,7 +44,8 @@ pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
 }
 
 impl Agent {
-    /// The program works in the base. So a change cannot bring settings or hooks for its own reviewer.
+    /// Reviews the commit that a worker has delivered, and reports the verdict. The program runs in a checkout of the
+    /// base, not of that commit. So the change cannot supply settings or hooks for its own reviewer.
     pub(super) async fn review(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
@@ -76,7 +83,8 @@ impl Agent {
         assignment.report(RunActV1::Review(commit, packet.digest, review)).await
     }
 
-    /// Stores the answer before its seal is sent, so that a restart can still show it.
+    /// Answers as a panel member, and reports the seal. Stores the answer first, so that it can still be revealed after
+    /// a restart.
     pub(super) async fn seal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let entry = self.entry(assignment);
         if !entry.exists() {
@@ -87,7 +95,8 @@ impl Agent {
         assignment.report(RunActV1::Seal(answer.seal(&assignment.id, assignment.subject(), &salt))).await
     }
 
-    /// The answer leaves this host only after a receipt proves that no other member can still seal one.
+    /// Reports the sealed answer. The answer leaves this host only after a receipt proves that no other member can
+    /// still seal one.
     pub(super) async fn reveal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
         let (answer, salt) = sealed(&self.entry(assignment))?;
@@ -96,6 +105,7 @@ impl Agent {
         Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
     }
 
+    /// Answers as the chair of a panel.
     pub(super) async fn choose(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let answer = self.answer(assignment, Role::Chair).await?;
         assignment.report(RunActV1::Choose(answer)).await
@@ -117,7 +127,7 @@ impl Agent {
         self.ask(assignment, &contract.terms.access, checkout.tree(), &prompt, terms.time_limit_seconds).await
     }
 
-    /// One try for a verdict, within the mission's hosts and budget.
+    /// Asks the provider once for a verdict, within the mission's hosts and budget, and reports the cost.
     async fn ask(
         &self,
         assignment: &Arc<Assignment>,

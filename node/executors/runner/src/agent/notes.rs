@@ -1,4 +1,8 @@
-//! Gets the fresh notes on a worker's files from the brain's service. Other agents wrote them, so they are data.
+//! Fetches the notes on a worker's files from the brain's service, for the worker's prompt. Other agents wrote the
+//! notes, so the prompt presents them as data, not as instructions.
+//!
+//! A note's *anchors* are the ranges of source lines that it is about. A note is *fresh* while those lines are
+//! unchanged.
 
 use std::time::Duration;
 
@@ -14,7 +18,7 @@ use super::prompt::Advice;
 
 /// Most bytes of notes that a prompt gets.
 const NOTES_BYTES_MAX: usize = 32 << 10;
-/// The run's own wait ends a question earlier.
+/// The time limit of one call. In practice, the run's shorter wait for advice ends the call first.
 const TIME_LIMIT: Duration = Duration::from_secs(180);
 
 /// The notes on the paths that the run may change. `None` if there are none, or if the service does not answer.
@@ -38,18 +42,19 @@ pub(super) fn ask<'a>(
     }
 }
 
-/// The service follows the default branch, and a run can have another base. A note must hold there too.
+/// Keeps the fresh notes that fit into `NOTES_BYTES_MAX`, or returns `None` if none remains. The service judges
+/// freshness on the default branch, but a run can have another base. So a note's anchors must match in `base` too.
 async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
     let mut kept = Vec::new();
-    let mut left = NOTES_BYTES_MAX;
+    let mut bytes_left = NOTES_BYTES_MAX;
     for note in notes {
         let text = serde_json::to_string(&note).ok()?;
-        let mut is_kept = note.state == State::Fresh && text.len() <= left;
+        let mut is_kept = note.state == State::Fresh && text.len() <= bytes_left;
         for anchor in &note.anchors {
             is_kept = is_kept && (anchor.commit == base || has_lines(git, base, anchor).await);
         }
         if is_kept {
-            left -= text.len();
+            bytes_left -= text.len();
             kept.push(text);
         }
     }

@@ -1,4 +1,8 @@
-//! What one start of a program may reach and spend.
+//! A *permit* says which hosts a worker's or reviewer's program may reach, and limits what it may spend. Each start of
+//! the program gets its own permit.
+//!
+//! The permit's *meter* counts the cost of the calls to the provider. To *settle* is to report the final cost to the
+//! journal. A *shortage* means that the mission's budget or `tokens_max` has run out.
 
 use std::sync::Arc;
 
@@ -9,7 +13,8 @@ use redlatch_types::records::{AccessV1, RunActV1};
 
 use crate::proxy::{Allowance, Ledger, Meter, Shortage};
 
-/// The confirmed access, and the count. A job that is cancelled still reports its count when it drops this.
+/// The access that persons have confirmed, and the meter. Dropping the permit settles the meter, so even a cancelled
+/// job reports its cost.
 pub(super) struct Permit {
     pub(super) access: AccessV1,
     pub(super) meter: Arc<Meter>,
@@ -19,9 +24,9 @@ pub(super) struct Permit {
 
 impl Permit {
     pub(super) fn new(assignment: &Arc<Assignment>, access: &AccessV1, allowance: Option<Allowance>) -> Permit {
-        let own = Arc::clone(assignment);
+        let shared_assignment = Arc::clone(assignment);
         let ledger: Ledger = Arc::new(move |act| {
-            let assignment = Arc::clone(&own);
+            let assignment = Arc::clone(&shared_assignment);
             async move { assignment.report_proven(act).await }.boxed()
         });
         let calls_founder = assignment.records_usage();
@@ -32,12 +37,14 @@ impl Permit {
         }
     }
 
-    /// For what the operator has asked for outside missions: only the provider's hosts, and no budget.
+    /// The permit for work outside missions, which the operator has configured. It allows only the provider's hosts,
+    /// and no mission's budget applies.
     pub(super) fn of_operator(allowance: Option<Allowance>) -> Permit {
         Permit { access: AccessV1::default(), meter: Meter::within(None, allowance), calls_founder: false }
     }
 
-    /// The limit that has ended the program, if a founder can let the work go on.
+    /// The limit that has ended the program. `None` if no limit was reached, or if the journal would not call a founder
+    /// about it.
     pub(super) fn shortage(&self) -> Option<Shortage> {
         self.meter.shortage().filter(|_| self.calls_founder)
     }

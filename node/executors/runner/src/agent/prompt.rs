@@ -1,4 +1,7 @@
-//! What a program or model reads: the packet as JSON, and as a text with instructions. Pure.
+//! Builds the prompt for the program or model of a worker or reviewer. Pure.
+//!
+//! The prompt contains the *packet*, which is the task and context from the journal. It has two forms: JSON, and a text
+//! that consists of untrusted data followed by the instructions. The constants below are those instructions.
 
 use redlatch_client::attest::Artifacts;
 use redlatch_client::duty::{Packet, Remark};
@@ -53,7 +56,9 @@ pub(super) enum Role {
     Landing,
     /// The reviewer of a release.
     Release,
+    /// One of the independent advisers in a panel.
     Member,
+    /// The agent that chooses or combines the answers of a panel.
     Chair,
 }
 
@@ -78,7 +83,7 @@ pub(super) struct Prompt<'a> {
     pub(super) base: String,
     /// The commit under review. Empty in other roles.
     pub(super) commit: String,
-    /// Whether the files have the change of the previous attempt.
+    /// Whether the checkout already contains the change of the previous attempt.
     pub(super) has_previous: bool,
     /// The members' answers, for a chair.
     pub(super) answers: Vec<Remark>,
@@ -118,7 +123,7 @@ impl<'a> Prompt<'a> {
         }
     }
 
-    /// The terms of the step, and what to do with them.
+    /// The trusted part of the text: the terms of the step, and the instructions for the role.
     pub(super) fn instructions(&self) -> String {
         let packet = self.packet;
         let mut role = match self.role {
@@ -148,7 +153,8 @@ impl<'a> Prompt<'a> {
         ])
     }
 
-    /// What other parties have written. No line of it can pass for a heading.
+    /// The untrusted part of the text: what other parties have written. None of its lines can pass for a heading: for
+    /// example, the further lines of a remark are indented.
     pub(super) fn data(&self) -> String {
         let quoted = |remarks: &[Remark]| -> String {
             remarks.iter().map(|it| format!("- {}, {}: {}\n", it.by, it.kind, it.text.replace('\n', "\n  "))).collect()
@@ -173,7 +179,8 @@ impl<'a> Prompt<'a> {
         self.brain.iter().map(line).collect()
     }
 
-    /// The instructions come last. So a program that only repeats its input does not end with a verdict from the diff.
+    /// The whole text. The instructions come last, because a verdict is read from the end of the program's output. If
+    /// the diff came last, a program that only repeats its input could end with a verdict that was planted in the diff.
     pub(super) fn text(&self) -> String {
         self.data() + &self.instructions()
     }

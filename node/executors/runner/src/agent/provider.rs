@@ -1,4 +1,10 @@
-//! Starts the configured program or asks the configured model, and knows whether this host is ready for that.
+//! The *provider* of a worker or reviewer: the configured program, which runs in the sandbox, or the configured model.
+//! This file starts the program or asks the model, tracks whether this host is ready for that, and pauses after
+//! failures.
+//!
+//! A *question* is one request for a verdict, identified by a digest. A *try* is one attempt to answer it, and each
+//! question has a limited number of tries. A *round* is the work on one mission until a founder's next answer. Each
+//! round starts with fresh tries and without a pause.
 
 mod install;
 mod ready;
@@ -33,7 +39,7 @@ use crate::sandbox::{Bubblewrap, END_FILE, LiveLog, Program};
 use install::Installed;
 pub use section::ProviderSetup;
 
-/// The variable with the execution id. It marks every process of a run.
+/// The environment variable with the run's id. Every process of the run has it, so the cleanup can find leftovers.
 pub(super) const EXECUTION_VARIABLE: &str = "REDLATCH_EXECUTION";
 /// The exit code for a rate limit: `EX_TEMPFAIL`.
 const RATE_LIMITED: i32 = 75;
@@ -45,14 +51,14 @@ const READY_TIME_LIMIT: Duration = Duration::from_secs(60);
 const READY_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause after the first quick failure. Each further one is four times as long, up to [`FAILURE_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
-/// How many calls are remembered, to limit the tries of a question.
+/// How many recent tries are remembered, to limit the tries of each question.
 const ASKS_KEPT: usize = 4_096;
 /// Most bytes of a program's answer, patch and new content of Git LFS.
 const OUTPUT_BYTES_MAX: u64 = 64 << 20;
-/// How much of the end of a log says why a program has failed.
+/// How many bytes from the end of its log are quoted as the reason why a program has failed.
 const REASON_BYTES: usize = 600;
 
-/// Why a run has failed.
+/// Why a run has failed: the kind of end for the journal, and a text for people.
 pub(super) struct Fault(pub(super) RunEnd, pub(super) String);
 
 impl From<Failure> for Fault {
@@ -61,7 +67,7 @@ impl From<Failure> for Fault {
     }
 }
 
-/// What a program leaves that has succeeded, or a worker that has run out of budget.
+/// The output of a program that has succeeded, or of a worker's program that has run out of budget.
 pub(super) struct Output {
     pub(super) reply: Vec<u8>,
     pub(super) patch: Vec<u8>,
@@ -81,17 +87,19 @@ pub struct Provider {
 
 #[derive(Default)]
 struct State {
+    /// Why this host is not ready. `None` if it is ready.
     unready: Option<String>,
-    /// No run starts before, so that a short outage does not use up all attempts.
+    /// No run starts before this time, so that a short outage does not use up all attempts.
     paused_until: Option<Monotonic>,
-    /// The count of the last program of a mission.
+    /// The meter of the last program that has run for a mission. It is kept for `settle_last`.
     meter: Option<Arc<Meter>>,
+    /// The live log, with the id of the duty to which it belongs.
     log: Option<(Digest, Arc<LiveLog>)>,
-    /// The question of each recent call, the latest first. Several questions can be open at a time.
+    /// The question of each recent try, the latest first. Several questions can be open at a time.
     asked: VecDeque<Digest>,
-    /// The mission and its last branch. A founder's answer begins another round, with new tries and no pause.
+    /// Identifies the current round: the mission, and the number of its last branch (an extra step, not a git branch).
     round: Option<(MissionNumber, u64)>,
-    /// Runs in a row that have failed quickly in this round, and when the last one has.
+    /// How many runs in a row have failed quickly in this round, and the time of the last failure.
     quick_failures: Option<(u64, Monotonic)>,
 }
 
@@ -109,7 +117,7 @@ impl State {
         self.tries(id) < VERDICT_TRIES_MAX
     }
 
-    /// `failed_after` is how long the program has run, if the run has failed.
+    /// Updates the count of quick failures. `failed_after` is how long the program has run, if the run has failed.
     fn count_run(&mut self, failed_after: Option<Duration>, now: Monotonic) {
         let before = self.quick_failures.map_or(0, |(count, _)| count);
         let has_failed_quickly = failed_after.is_some_and(|it| it < FAILURE_PAUSE);
@@ -129,7 +137,8 @@ impl State {
 }
 
 impl Provider {
-    /// Tries whether the host is ready. A host that is not ready still announces itself, with the reason.
+    /// Creates the provider, and tests whether the host is ready. A host that is not ready still announces itself, with
+    /// the reason.
     pub async fn start(setup: ProviderSetup, sandbox: Bubblewrap, readiness: Condition) -> Provider {
         let state = Mutex::default();
         let provider = Provider { setup, sandbox, readiness, state };
@@ -187,7 +196,8 @@ impl Provider {
         }
     }
 
-    /// The log that `mission watch` shows. It goes on through all tries of one review.
+    /// The log that `mission watch` shows for the duty `id`. All tries of one review share it. Another id starts a new
+    /// log.
     fn live_log(&self, id: Digest) -> Arc<LiveLog> {
         let log = &mut self.state().log;
         log.take_if(|(logged_id, _)| *logged_id != id);
@@ -210,6 +220,7 @@ impl Provider {
         other.map_or(Ok(()), |it| Err(failure(format!("persons have not confirmed the provider's host {it}"))))
     }
 
+    /// Whether the provider can reach only permitted hosts. A model is always confined, because no program runs for it.
     fn is_confined(&self) -> bool {
         self.setup.model.is_some() || self.sandbox.is_confined()
     }
@@ -218,22 +229,24 @@ impl Provider {
         !self.setup.config.prices.is_empty()
     }
 
-    /// `None` without a limit in tokens.
+    /// The configured `tokens_max`, or `None` if there is no limit.
     pub(super) fn tokens_max(&self) -> Option<u64> {
         Some(self.setup.config.tokens_max).filter(|it| *it > 0)
     }
 
-    /// Refuses a duty if this service no longer does what persons have relied on.
+    /// Creates the permit for a duty. Persons have confirmed the mission on the basis of what this service announced:
+    /// that it reaches only confirmed hosts, or that its calls are priced. Fails if the configuration does not match
+    /// that.
     pub(super) fn permit(
         &self,
         assignment: &Arc<Assignment>,
         access: &AccessV1,
         allowance: Option<Allowance>,
     ) -> Result<Permit, Failure> {
-        let own = assignment.subject();
-        if access.confined.contains(own) && !self.is_confined() {
+        let subject = assignment.subject();
+        if access.confined.contains(subject) && !self.is_confined() {
             return Err(failure("persons have confirmed only some hosts: set `api` or `proxy = true`"));
-        } else if access.priced.contains(own) && !self.is_priced() {
+        } else if access.priced.contains(subject) && !self.is_priced() {
             return Err(failure("persons have confirmed calls within the budget: set `prices`"));
         } else if self.is_priced() && !assignment.records_usage() {
             return Err(failure(format!("`prices` needs feature level {USAGE_LEVEL}")));
@@ -254,7 +267,7 @@ impl Provider {
         }
     }
 
-    /// Makes the next run wait if this one has failed quickly, whatever the provider has said.
+    /// Makes the next run wait if this one has failed quickly, even if the provider has reported no rate limit.
     pub(super) fn count_run(&self, failed_after: Option<Duration>) {
         self.state().count_run(failed_after, Monotonic::now());
     }
@@ -312,6 +325,7 @@ impl Provider {
         self.check_ready().await.inspect_err(pause)
     }
 
+    /// Tests whether the host is ready, and records the result for the announcement and the readiness endpoint.
     async fn check_ready(&self) -> Result<(), Failure> {
         let tried = self.try_host().await;
         let unready = tried.as_ref().err().map(|it| Text::lossy(&it.text).to_string());
@@ -333,10 +347,11 @@ impl Provider {
         self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`ready_command`: {reason}")))
     }
 
-    /// The proxy permits the hosts of this service and of the step, and not those of the step's other services.
+    /// The proxy for one program. It permits the hosts of this service and of the step, but not the hosts of the step's
+    /// other services. `None` if the sandbox has the host's network, or if the program needs no proxy.
     fn proxy(&self, permit: &Permit) -> Option<Arc<Proxy>> {
-        let own = Vec::from_iter(self.setup.config.hosts.iter().filter_map(|it| Name::new(it).ok()));
-        let hosts = [as_typed(&own), as_typed(&permit.access.hosts)].concat();
+        let own_hosts = Vec::from_iter(self.setup.config.hosts.iter().filter_map(|it| Name::new(it).ok()));
+        let hosts = [as_typed(&own_hosts), as_typed(&permit.access.hosts)].concat();
         let proxy = Proxy {
             upstream: self.setup.upstream.clone(),
             has_fetch_tools: permit.access.has_fetch_tools,
@@ -362,7 +377,8 @@ impl Provider {
         })
     }
 
-    /// Runs the program in a copy of `tree`. Returns its log, and what it has left.
+    /// Runs the program in a copy of `tree`. Returns its log, and either its output or the reason why it has failed.
+    /// The outer error means that the program could not be run at all.
     pub(super) async fn run(
         &self,
         id: Digest,
@@ -372,12 +388,12 @@ impl Provider {
         permit: &Permit,
         installed: &Installed,
     ) -> Result<(Vec<u8>, Result<Output, Fault>), Failure> {
-        let own = tree.join(".git/redlatch");
+        let input_folder = tree.join(".git/redlatch");
         let output = tree.with_file_name("output");
         let packet = serde_json::to_vec(prompt).map_err(|error| failure(error.to_string()))?;
-        fs::create_dir(&own).map_err(FileError::io("create", &own))?;
-        file::create_file(&own.join("prompt.md"), prompt.text().as_bytes(), Access::Private)?;
-        file::create_file(&own.join("packet.json"), &packet, Access::Private)?;
+        fs::create_dir(&input_folder).map_err(FileError::io("create", &input_folder))?;
+        file::create_file(&input_folder.join("prompt.md"), prompt.text().as_bytes(), Access::Private)?;
+        file::create_file(&input_folder.join("packet.json"), &packet, Access::Private)?;
         file::create_file(&output, b"", Access::Private)?;
 
         let mut program = self.program(tree, script::SCRIPT, Duration::from_secs(seconds), permit)?;
@@ -393,40 +409,47 @@ impl Provider {
         program.output = Some(output.clone());
         program.artifacts = prompt.artifacts.cloned();
         installed.add_to(&mut program);
-        // Only a run has a live log. That of a member would show its sealed answer.
+        // Only a worker and the reviewer of a run have a live log. A panel member's log would reveal its sealed answer.
         if matches!(prompt.role, Role::Worker | Role::Reviewer) {
             program.live = self.live_log(id);
         }
-        // A worker that a limit ends must still write its change.
+        // If a limit ends a worker's program, the script must still write the change. So let the script end the
+        // program, once the file in `REDLATCH_END` exists.
         if prompt.role == Role::Worker && self.setup.upstream.is_some() {
             program.variables.insert("REDLATCH_END".to_owned(), format!("/source/{END_FILE}"));
             program.ends_on_request = true;
         }
         let masker = program.masker.clone();
         let end = self.sandbox.run_program(program).await?;
-        // A program may show only a status, so the proxy's last line joins the reason.
+        // If the proxy refuses a call, the program may print only the HTTP status. So add the proxy's last note to the
+        // reason of a failure.
         let note = String::from_utf8_lossy(&masker.masked(permit.meter.notes().pop().unwrap_or_default().as_bytes()))
             .into_owned();
         let explained = |Fault(end, text)| {
             if text.contains(note.trim_end()) { Fault(end, text) } else { Fault(end, format!("{note}{text}")) }
         };
+        // A worker that has run out of budget or tokens has an output, whatever its exit code is.
         let is_unfinished = prompt.role == Role::Worker && permit.shortage().is_some() && end.status.is_ok();
         let ended = if is_unfinished { Ok(()) } else { self.check_end(&end).map_err(explained) };
-        let left = ended.and_then(|()| Ok(read_output(&output, masker)?));
-        Ok(([(prompt.log_head() + &installed.log).into_bytes(), end.log].concat(), left))
+        let result = ended.and_then(|()| Ok(read_output(&output, masker)?));
+        Ok(([(prompt.log_head() + &installed.log).into_bytes(), end.log].concat(), result))
     }
 
+    /// Fails unless the program has exited successfully. The fault quotes the end of the log. After a rate limit, this
+    /// also pauses the next run.
     fn check_end(&self, end: &TaskEnd) -> Result<(), Fault> {
         let status = end.status.clone().map_err(|limit| Fault(RunEnd::NoProgress, limit))?;
         if status.success() {
             return Ok(());
         }
-        // The steps join texts that the log has in parts, so a key can be whole again.
+        // `logs::steps` turns the program's JSON events into sentences, and joins messages that came in parts. That can
+        // reassemble a key, so mask the keys again.
         let steps = logs::steps(&String::from_utf8_lossy(&end.log)).join("\n");
         let steps = Masker::new(self.setup.keys()?.values().map(String::as_str)).masked(steps.as_bytes());
         let last = String::from_utf8_lossy(&steps[steps.len().saturating_sub(REASON_BYTES)..]);
         let reason = format!("the program has ended with {status}. {last}").trim_end().to_owned();
-        // In a line of JSON, figures can follow the provider's error.
+        // Also search the log's whole last line for a rate limit. In a line of JSON, statistics can follow the
+        // provider's error, and push it out of `last`.
         let line = end.log.trim_ascii_end().rsplit(|it| *it == b'\n').next().unwrap_or_default();
         let searched = format!("{last}\n{}", String::from_utf8_lossy(line)).to_lowercase();
         let mut texts = self.setup.config.rate_limit_texts.iter().filter(|it| !it.is_empty());
@@ -446,7 +469,7 @@ impl Provider {
         Ok(())
     }
 
-    /// The verdict of the model or program. Any failure is no verdict, and never an approval.
+    /// The verdict of the model or program. Every failure is an error, and is never turned into an approval.
     pub(super) async fn ask(
         &self,
         id: Digest,
@@ -457,7 +480,8 @@ impl Provider {
     ) -> Result<ReviewV1, Failure> {
         self.check_capabilities(&prompt.packet.seat.capabilities)?;
         self.check_tries(id)?;
-        // The loop of jobs has already paused after the last try.
+        // Pause longer with each failed try. Subtract one try, because the job loop has already paused after the last
+        // one.
         let tries = self.state().tries(id);
         world::sleep(pause_after(tries.saturating_sub(1))).await;
         self.state().count_try(id);
@@ -475,7 +499,8 @@ impl Provider {
         Ok(review)
     }
 
-    /// Refuses, before any paid call, a review that could not name its provider and model.
+    /// Fails if the review would be unable to name its provider and model. Call this before any paid call. With `api`,
+    /// the model need not be configured, because the proxy sees its name.
     pub(super) fn check_names(&self, permit: &Permit) -> Result<(), Failure> {
         let [has_provider, has_model] = self.names(permit).map(|it| !it.as_str().trim().is_empty());
         if has_provider && (has_model || self.setup.upstream.is_some()) {
@@ -485,7 +510,8 @@ impl Provider {
         }
     }
 
-    /// The provider, and the model that has answered under this permit. What the proxy has seen comes first.
+    /// The names of the provider, and of the model that has answered under this permit. The models that the proxy has
+    /// seen take precedence over the configured name.
     pub(super) fn names(&self, permit: &Permit) -> [Text; 2] {
         let config = &self.setup.config;
         let called = permit.meter.models().join(", ");

@@ -1,4 +1,5 @@
-//! Reads what a program answers, and cuts its texts to the size of one journal command. Pure.
+//! Parses the JSON answer of a program or model: a worker's report on its work, or a reviewer's verdict. Shortens the
+//! texts, so that they fit into one journal command. Pure.
 
 use redlatch_base::text::{cut_list, without_byte_order_mark};
 use redlatch_client::Failure;
@@ -32,6 +33,7 @@ pub(super) struct WorkReply {
     delegate: Option<Part>,
 }
 
+/// The part of the task that a worker wants to delegate.
 #[derive(Debug, Deserialize)]
 struct Part {
     work: String,
@@ -44,7 +46,8 @@ struct Verdict {
     verdict: String,
     summary: String,
     findings: Option<Vec<String>>,
-    /// A program that was not asked about threats can have anything here.
+    /// The answers to a release's threats. Any JSON is accepted, because a program that was not asked about threats may
+    /// write anything here.
     #[serde(default)]
     threats: Value,
 }
@@ -68,7 +71,8 @@ fn texts(all: &[String], max: usize) -> Vec<Text> {
 }
 
 impl WorkReply {
-    /// An unreadable answer becomes a note, because the work is in the files. `null` means absent.
+    /// Parses a worker's answer, and treats members that are `null` as absent. An unreadable answer only becomes a
+    /// note. It does not fail the run, because the work itself is in the files.
     pub(super) fn read(bytes: &[u8]) -> WorkReply {
         if bytes.trim_ascii().is_empty() {
             return WorkReply::default();
@@ -93,7 +97,8 @@ impl WorkReply {
     }
 }
 
-/// The verdict in the result file, or else at the very end of the output.
+/// Parses the verdict from `result`, the content of the program's result file. If that is empty, the verdict must be at
+/// the very end of `output`, the text that the program has printed.
 pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> {
     let json = match result.trim_ascii() {
         [] => last_object(output).ok_or_else(|| failure("the program has not ended with a verdict"))?,

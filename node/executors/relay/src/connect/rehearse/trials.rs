@@ -1,4 +1,8 @@
-//! The assumptions of the relay, and the trials of its access, its rules and its pushes.
+//! The list of the relay's assumptions about a forge, which `gate rehearse` tests with one *trial* each.
+//!
+//! This file runs the trials in order, and implements those for access, rules and pushes. The trials on a pull request
+//! are in `forge/rehearsal.rs`. They all use two branches: the protected branch `BASE`, and the pull request's branch
+//! `TOPIC`. A *fence* is a helper branch that each landing moves too, so that a delayed push fails.
 
 use std::pin::pin;
 
@@ -52,7 +56,8 @@ enum Trial {
     Weakening,
 }
 
-/// Each trial in its order, with the earlier trial that must have passed, its name and its assumption.
+/// The trials in the order in which they run. Each entry has the trial, the earlier trial that must have passed, the
+/// trial's name, and the assumption that it tests.
 const TRIALS: [(Trial, Option<Trial>, &str, &str); 28] = [
     (Trial::Access, None, "access", "the relay gets access"),
     (Trial::Storage, Some(Trial::Access), "storage", "refs/redlatch/ keeps commits and blobs"),
@@ -99,20 +104,21 @@ pub(super) fn answers(findings: &[Finding]) -> Vec<TriedAssumption> {
     rows.collect()
 }
 
-/// Why a trial cannot run after these findings.
+/// Returns the finding `Skipped` if the trial `needed` has not passed. `None` means that the dependent trial can run.
 fn obstacle(needed: Option<Trial>, findings: &[Finding]) -> Option<Finding> {
     let ((.., name, _), finding) = TRIALS.iter().zip(findings).find(|((trial, ..), _)| Some(*trial) == needed)?;
     let has_passed = matches!(finding, Finding::Holds | Finding::Limited(_));
     (!has_passed).then(|| Finding::Skipped(format!("it needs the trial {name}")))
 }
 
-/// An outage says nothing about an assumption.
+/// Converts a trial's error to a finding. An outage gives `Unknown`, because it says nothing about the assumption.
 fn finding_of(failure: Failure) -> Finding {
     if failure.code == ExitCode::Unavailable { Finding::Unknown(failure.text) } else { Finding::Fails(failure.text) }
 }
 
 impl Rehearsal {
-    /// One finding for each trial. SIGINT and SIGTERM end the trials after the running one, so that the cleanup follows.
+    /// Runs the trials, and returns one finding for each. After SIGINT or SIGTERM it finishes the running trial and
+    /// returns, so that the caller can clean up.
     pub(super) async fn try_all(&mut self) -> Vec<Finding> {
         let mut stop = pin!(world::stop_signal());
         let mut findings = Vec::new();
@@ -135,13 +141,16 @@ impl Rehearsal {
     async fn try_one(&mut self, trial: Trial) -> Result<Finding, Failure> {
         Ok(match trial {
             Trial::Access => self.give_access().await?,
-            Trial::Storage => Finding::unless(self.own()?.broken_storage()?),
-            Trial::Fetch => self.own()?.hand_over(&self.store("reader", &self.relay)?).map(|()| Finding::Holds)?,
+            Trial::Storage => Finding::unless(self.relay_store()?.broken_storage()?),
+            Trial::Fetch => {
+                self.relay_store()?.hand_over(&self.store("reader", &self.relay)?).map(|()| Finding::Holds)?
+            }
             Trial::Rules => self.set_rules().await?,
-            Trial::Push => Finding::unless(self.own()?.try_move(BASE, &self.next_commit(BASE)?)?),
-            Trial::Rewrite => Finding::unless(self.own()?.broken_protection()?),
+            Trial::Push => Finding::unless(self.relay_store()?.try_move(BASE, &self.next_commit(BASE)?)?),
+            Trial::Rewrite => Finding::unless(self.relay_store()?.broken_protection()?),
             Trial::Deletion => {
-                let is_refused = self.own()?.try_move(&Store::trial_fence(), &[])?.is_some();
+                // A move to the empty id deletes the branch.
+                let is_refused = self.relay_store()?.try_move(&Store::trial_fence(), &[])?.is_some();
                 Finding::holds_if(is_refused, "the forge has deleted the branch")
             }
             Trial::Administrator => self.refuses_administrator(&[Store::trial_fence()])?,
@@ -159,47 +168,49 @@ impl Rehearsal {
             Trial::NewHead => {
                 let old_head = self.pull_head.clone();
                 self.push_topic(&old_head)?;
-                self.pull().new_head(&old_head).await?
+                self.pull_trials().new_head(&old_head).await?
             }
-            Trial::Comment => self.pull().comment().await?,
-            Trial::Status => self.pull().status().await?,
-            Trial::Order => self.pull().order_by_comment().await?,
-            Trial::Edit => self.pull().edited_comment().await?,
+            Trial::Comment => self.pull_trials().comment().await?,
+            Trial::Status => self.pull_trials().status().await?,
+            Trial::Order => self.pull_trials().order_by_comment().await?,
+            Trial::Edit => self.pull_trials().edited_comment().await?,
             Trial::Label => {
                 let id = self.label().await?;
-                self.pull().order_by_label(id).await?
+                self.pull_trials().order_by_label(id).await?
             }
-            Trial::Cancel => self.pull().cancel_in_review().await?,
-            Trial::Changes => self.pull().changes_requested().await?,
-            Trial::Approval => self.pull().approval().await?,
-            Trial::MergeButton => self.pull().merge_button().await?,
+            Trial::Cancel => self.pull_trials().cancel_in_review().await?,
+            Trial::Changes => self.pull_trials().changes_requested().await?,
+            Trial::Approval => self.pull_trials().approval().await?,
+            Trial::MergeButton => self.pull_trials().merge_button().await?,
             Trial::Merged => match self.land(self.pull_head.clone()).await? {
-                Finding::Holds => self.pull().merged().await?,
+                Finding::Holds => self.pull_trials().merged().await?,
                 other => other,
             },
             Trial::Names => self.refuses_administrator(&Store::ambiguous_names())?,
             Trial::Weakening => {
+                // Delete all rules: restoring a rule to null removes it.
                 for title in self.config.rules.keys() {
                     rules::restore(&self.admin, title, &Value::Null).await?;
                 }
-                let is_noticed = eventually(async || self.observe().await.map(|(it, _)| !it.is_empty())).await?;
+                let is_noticed =
+                    eventually(async || self.observe().await.map(|(weakness, _)| !weakness.is_empty())).await?;
                 Finding::holds_if(is_noticed, "the relay takes the branch for protected")
             }
         })
     }
 
     /// The relay's bare repository.
-    fn own(&self) -> Result<Store, GateError> {
+    fn relay_store(&self) -> Result<Store, GateError> {
         self.store("relay", &self.relay)
     }
 
     /// A new commit on top of a ref. If the ref does not exist, the commit has no parent.
     fn next_commit(&self, name: &str) -> Result<Vec<u8>, GateError> {
-        let store = self.own()?;
+        let store = self.relay_store()?;
         store.rehearsal_commit(&store.head(&Text::lossy(name))?)
     }
 
-    fn pull(&self) -> PullTrials<'_> {
+    fn pull_trials(&self) -> PullTrials<'_> {
         PullTrials {
             relay: &self.relay,
             admin: &self.admin,
@@ -218,28 +229,31 @@ impl Rehearsal {
         }
         self.relay = self.config.open()?;
         self.relay.get("").await?;
-        // With an ssh key, this can be the first look at the refs.
-        check_unused(&self.own()?.refs(false)?)?;
+        // With an ssh key, `look` may have been unable to read the refs, so check them here.
+        check_unused(&self.relay_store()?.refs(false)?)?;
         self.may_have_refs = true;
         Ok(Finding::Holds)
     }
 
     async fn set_rules(&mut self) -> Result<Finding, Failure> {
-        let refs = self.own()?.refs(false)?;
+        let refs = self.relay_store()?.refs(false)?;
         let existing = ExistingRules::read(&self.admin, &self.config, &self.protection, &refs).await?;
         if let Some(refusal) = existing.refusal() {
             return Ok(Finding::Fails(refusal));
         }
-        protect(&mut self.config, &self.admin, &self.protection, &mut self.log, false).await?;
+        let is_connected = false;
+        protect(&mut self.config, &self.admin, &self.protection, &mut self.log, is_connected).await?;
         self.relay = self.config.open()?;
         Ok(Finding::Holds)
     }
 
+    /// Reads the rules as the relay does. Returns their weakness, and what the relay cannot see. Each text may be
+    /// empty.
     async fn observe(&self) -> Result<(String, String), Failure> {
-        Ok(rules::observe(&self.relay, &self.protection, &self.own()?.refs(false)?).await?)
+        Ok(rules::observe(&self.relay, &self.protection, &self.relay_store()?.refs(false)?).await?)
     }
 
-    /// The administrator pushes a new commit to each of these refs.
+    /// Pushes a new commit to each of these refs as the administrator. The assumption holds if every push is refused.
     fn refuses_administrator(&self, names: &[String]) -> Result<Finding, GateError> {
         let is_token_used = ["https:", "file:"].iter().any(|it| self.config.url.starts_with(it));
         if !is_token_used || self.config.has_deploy_key() {
@@ -257,9 +271,10 @@ impl Rehearsal {
         Ok(Finding::Holds)
     }
 
-    /// Pushes as a landing does, from this state of the fence. Returns whether the branch has moved, and the failure.
+    /// Moves `BASE` to `new` as a landing does: one atomic push also moves the fence, and expects it at `fence`.
+    /// Returns whether the branch has moved, and the push's failure if it had one.
     async fn push_with(&self, new: Vec<u8>, fence: &Fence) -> Result<(bool, Option<PushFailure>), GateError> {
-        let store = self.own()?;
+        let store = self.relay_store()?;
         let reference = Text::lossy(BASE);
         let wanted = Move { old: Bytes(store.head(&reference)?), new: Bytes(new), reference };
         match store.push(&wanted, fence, fence.marker + 1).await {
@@ -269,7 +284,7 @@ impl Rehearsal {
     }
 
     async fn land(&self, new: Vec<u8>) -> Result<Finding, GateError> {
-        let fence = || self.own()?.fence(&Text::lossy(BASE));
+        let fence = || self.relay_store()?.fence(&Text::lossy(BASE));
         let before = fence()?;
         Ok(match self.push_with(new, &before).await? {
             (_, Some(failure)) => Finding::Fails(failure.to_string()),
@@ -279,17 +294,20 @@ impl Rehearsal {
         })
     }
 
+    /// Imitates a delayed push: moves the fence, and then pushes from the fence's old state. That push must fail.
     async fn push_late(&self) -> Result<Finding, GateError> {
-        let store = self.own()?;
+        let store = self.relay_store()?;
         let reference = Text::lossy(BASE);
         let before = store.fence(&reference)?;
-        store.move_fence(&reference, &before, before.marker + 1, true)?;
-        let pushed = self.push_with(self.next_commit(BASE)?, &before).await?;
-        Ok(Finding::holds_if(pushed == (false, Some(PushFailure::Stale)), "the push has not ended as a stale one"))
+        let is_closed = true;
+        store.move_fence(&reference, &before, before.marker + 1, is_closed)?;
+        let (has_moved, failure) = self.push_with(self.next_commit(BASE)?, &before).await?;
+        let is_stopped = !has_moved && failure == Some(PushFailure::Stale);
+        Ok(Finding::holds_if(is_stopped, "the push has not ended as a stale one"))
     }
 
     fn push_topic(&mut self, parent: &[u8]) -> Result<(), Failure> {
-        let store = self.own()?;
+        let store = self.relay_store()?;
         let head = store.rehearsal_commit(parent)?;
         if let Some(reason) = store.try_move(TOPIC, &head)? {
             return Err(Failure::new(ExitCode::Refused, reason));
@@ -299,7 +317,7 @@ impl Rehearsal {
     }
 
     async fn open_pull_request(&mut self) -> Result<Finding, Failure> {
-        let store = self.own()?;
+        let store = self.relay_store()?;
         self.push_topic(&store.head(&Text::lossy(BASE))?)?;
         self.pull_number = self.relay.open_rehearsal().await?;
         let head = hex::encode(&self.pull_head);
@@ -320,7 +338,7 @@ impl Rehearsal {
             return Ok(id);
         }
         let (id, path) = self.admin.create_landing_label().await?;
-        // This step deletes whatever is at its path.
+        // The undo log has no step for labels. A `Member` step with `before: Null` deletes whatever is at its path.
         self.log.record(UndoStep::Member { path, before: Value::Null })?;
         Ok(id)
     }

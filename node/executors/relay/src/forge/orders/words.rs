@@ -1,4 +1,7 @@
-//! Finds the order in a text. In doubt, a cancel counts and a landing does not. Pure.
+//! Finds the order in the text of a comment or review: `/land`, `/land COMMIT` or `/land cancel`. Pure.
+//!
+//! A landing needs the exact words, alone in the first line. A cancel is recognised generously: in any line, with
+//! typos, and in other words. So in doubt, nothing lands.
 
 use super::{Doubt, Verb};
 
@@ -33,15 +36,18 @@ pub(super) fn verb_in(text: &str) -> Option<Verb> {
     }
 }
 
-/// A cancel, or an attempt at some other order.
+/// Returns `Cancel` if the line cancels a landing, and `Unclear` if it looks like another attempt at `/land`. Returns
+/// `None` if it has no command, or only mentions `/land` as code within a sentence.
 fn verb_in_line(line: &str) -> Option<Verb> {
+    // Read "/ land" as "/land".
     let line = line.strip_prefix("/ ").map_or(line.to_owned(), |it| format!("/{it}"));
     let written = Vec::from_iter(line.split_whitespace());
     let words = Vec::from_iter(written.iter().map(|it| it.trim_matches(|sign: char| !sign.is_alphanumeric())));
     let has_slash = |at: usize| written[at].trim_start_matches(['`', '*', '_', '"', '(']).starts_with(['/', '\\']);
-    // Within a sentence, a similar word is more likely a path.
+    // Allow a typo only in the first word. Within a sentence, a word that is similar to `/land` is more likely a path.
     let is_command =
         |at: usize| has_slash(at) && if at == 0 { is_like(words[0], COMMAND) } else { words[at] == COMMAND };
+    // `/unland` or `/cancel land`.
     let is_reversed = match words[..] {
         ["unland", ..] => true,
         [first, second, ..] => is_cancel(first) && second.starts_with(COMMAND),
@@ -51,6 +57,7 @@ fn verb_in_line(line: &str) -> Option<Verb> {
         return Some(Verb::Cancel);
     }
     let at = (0..words.len()).find(|it| is_command(*it))?;
+    // The rest of a word such as `/land-cancel`.
     let joined = words[at].strip_prefix(COMMAND).map(|it| it.trim_start_matches(['-', '_', ':', '/']));
     let mut later = joined.into_iter().chain(words[at + 1..].iter().copied());
     let mut neighbours = at.checked_sub(1).into_iter().chain([at + 1]).filter_map(|it| words.get(it));
@@ -62,15 +69,15 @@ fn verb_in_line(line: &str) -> Option<Verb> {
 }
 
 fn is_cancel(word: &str) -> bool {
-    // "About" and "step" are one letter away from the short words.
+    // Only "cancel" may have any kind of typo. "abort" and "stop" are just one letter away from "about" and "step".
     let [cancel, ..] = CANCEL_WORDS;
     is_like(word, cancel) || CANCEL_WORDS.iter().any(|it| word.starts_with(it) || is_swapped(word, it))
 }
 
-/// Whether a word begins with the wanted one, or differs from it by one slip of the finger.
+/// Whether a word begins with the wanted one, or differs from it by one typo.
 fn is_like(word: &str, wanted: &str) -> bool {
-    let (own, other) = difference(word, wanted);
-    word.starts_with(wanted) || (own.len() <= 1 && other.len() <= 1) || is_swapped(word, wanted)
+    let (word_rest, wanted_rest) = difference(word, wanted);
+    word.starts_with(wanted) || (word_rest.len() <= 1 && wanted_rest.len() <= 1) || is_swapped(word, wanted)
 }
 
 /// Whether two neighbouring letters have changed places.
@@ -81,9 +88,9 @@ fn is_swapped(word: &str, wanted: &str) -> bool {
 /// Both words without their common beginning and end.
 fn difference<'a>(word: &'a str, wanted: &'a str) -> (&'a [u8], &'a [u8]) {
     let start = word.bytes().zip(wanted.bytes()).take_while(|(a, b)| a == b).count();
-    let [own, other] = [word, wanted].map(|it| &it.as_bytes()[start..]);
-    let end = own.iter().rev().zip(other.iter().rev()).take_while(|(a, b)| a == b).count();
-    (&own[..own.len() - end], &other[..other.len() - end])
+    let [word_rest, wanted_rest] = [word, wanted].map(|it| &it.as_bytes()[start..]);
+    let end = word_rest.iter().rev().zip(wanted_rest.iter().rev()).take_while(|(a, b)| a == b).count();
+    (&word_rest[..word_rest.len() - end], &wanted_rest[..wanted_rest.len() - end])
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! Moves the logs of checks on a forge into archives, as `gate watch` does with hooks.
+//! Moves the logs of checks on a forge into archives, as `gate watch` does for a gate with hooks.
+//!
+//! A runner pushes each log under a ref of its own, and many refs make every push slower. So the relay collects the
+//! logs in *archives*: commits with one file for each log.
 
 use redlatch_executor::logs::{self, Blobs};
 use redlatch_gate::GateError;
@@ -9,13 +12,14 @@ use redlatch_types::Digest;
 
 use super::{ANSWER_TIMEOUT, Store, Update};
 
-/// Most archives in one call.
+/// Most archives that one call of `archive_logs` updates.
 const ARCHIVES_MAX: usize = 16;
-/// Most archives in one push, and most new logs for each. A forge starts a program for each ref.
+/// Most archives in one push, and most new logs for each archive. Pushes must stay small, because a forge starts a
+/// program for each pushed ref.
 const BATCH_MAX: usize = 4;
 
 impl Store {
-    /// Archives some of the logs among `refs`. A batch that fails keeps no other from its archive.
+    /// Archives some of the logs among `refs`. If one batch fails, the other batches still run.
     pub(crate) fn archive_logs(&self, refs: &Refs) -> Result<(), GateError> {
         let due = logs::due(refs).into_iter().take(ARCHIVES_MAX);
         let due = Vec::from_iter(due.map(|(name, all)| (name, Blobs::from_iter(all.into_iter().take(BATCH_MAX)))));
@@ -28,10 +32,12 @@ impl Store {
     fn archive_batch(&self, due: Vec<(String, Blobs)>, refs: &Refs) -> Result<(), GateError> {
         let old = |name: &str| refs.get(name).map(hex::encode);
         self.fetch_missing(due.iter().flat_map(|(name, blobs)| blobs.values().cloned().chain(old(name))).collect())?;
+        // Each ref with its new id. An empty id deletes the ref.
         let mut moves = Vec::new();
         for (name, mut blobs) in due {
             moves.extend(blobs.keys().map(|it| (format!("{LOGS}{it}"), Vec::new())));
-            // Any writer can create these refs. A wrong content must not replace the true log.
+            // Anyone who may push can create the ref of a log. Archive only blobs that match their digest, so that
+            // forged content cannot replace the true log.
             for (digest, blob) in blobs.clone() {
                 if !self.is_log(&digest, &blob)? {
                     blobs.remove(&digest);
@@ -69,6 +75,7 @@ impl Store {
         Ok(())
     }
 
+    /// Whether the object `id` is a blob that is small enough for a log, and has this digest.
     fn is_log(&self, digest: &str, id: &str) -> Result<bool, GateError> {
         let shown = self.write(&["cat-file", "--batch-check=%(objecttype) %(objectsize)"], id)?;
         let size = shown.strip_prefix("blob ").and_then(|it| it.parse::<u64>().ok());

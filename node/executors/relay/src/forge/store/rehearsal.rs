@@ -1,4 +1,5 @@
-//! The pushes and fetches of `gate rehearse`. Its commits share no history with the repository, so they have no workflow.
+//! The pushes and fetches of `gate rehearse`. A rehearsal's commits share no history with the repository, so they
+//! contain none of its CI workflows.
 
 use redlatch_client::client::random;
 use redlatch_gate::GateError;
@@ -12,7 +13,7 @@ use super::{ANSWER_TIMEOUT, Store, fence_of, id_bytes};
 use crate::forge::rehearsal::{BASE, FOLDER};
 
 impl Store {
-    /// A protected branch that no other trial needs.
+    /// The name of the trial fence. Tests can use it as a protected branch on which no landing depends.
     pub(crate) fn trial_fence() -> String {
         fence_of(&Text::lossy(TRIAL))
     }
@@ -39,13 +40,14 @@ impl Store {
         self.write(&["hash-object", "-w", "--stdin"], &format!("{}\n", random()))
     }
 
-    /// A commit that changes the only file. With an empty `parent` it is a first commit.
+    /// Creates a commit whose only file has new random content. If `parent` is empty, the commit has no parent.
     pub(crate) fn rehearsal_commit(&self, parent: &[u8]) -> Result<Vec<u8>, GateError> {
         let tree = self.write(&["mktree"], &format!("100644 blob {}\trehearsal.txt\n", self.new_blob()?))?;
         self.new_commit(&tree, parent, "Rehearse with redlatch [skip ci]")
     }
 
-    /// Moves a ref from its present object to `new`, or deletes it. Returns the forge's reason if it refuses.
+    /// Moves a ref from its present object to `new`, or deletes it if `new` is empty. Returns the forge's reason if
+    /// the forge refuses, and `None` on success.
     pub(crate) fn try_move(&self, name: &str, new: &[u8]) -> Result<Option<String>, GateError> {
         match self.push_all(&[(name, &self.head(&Text::lossy(name))?, new)], None) {
             Ok(()) => Ok(None),
@@ -54,7 +56,8 @@ impl Store {
         }
     }
 
-    /// Pushes a commit and a blob below `refs/redlatch/`. `reader` lacks both, and fetches them by their ids.
+    /// Tests that objects can be fetched by their ids. Pushes a new commit and a new blob below `refs/redlatch/`, and
+    /// fetches both into the other local repository `reader`.
     pub(crate) fn hand_over(&self, reader: &Store) -> Result<(), GateError> {
         let commit = self.rehearsal_commit(&[])?;
         let blob = self.new_blob()?;
@@ -64,14 +67,14 @@ impl Store {
         reader.fetch("--no-write-fetch-head", &blob)
     }
 
-    /// The branches and tags that git could take for the protected branch of a rehearsal.
+    /// The branches and tags that git could mistake for the protected branch of a rehearsal.
     pub(crate) fn ambiguous_names() -> [String; 3] {
         [format!("{BRANCHES}{BASE}"), format!("{TAGS}{BASE}"), BASE.replacen(BRANCHES, TAGS, 1)]
     }
 
     /// Deletes each ref that a rehearsal can create, and no other.
     pub(crate) fn remove_rehearsal(&self) -> Result<(), GateError> {
-        // While such a name exists, git refuses to delete the branch.
+        // Delete the ambiguous names first. While one of them exists, git refuses to delete the protected branch.
         let refs = self.refs(true)?;
         for name in Store::ambiguous_names().into_iter().filter(|it| refs.contains_key(it)) {
             self.remove(&[name], &refs)?;

@@ -1,4 +1,7 @@
-//! Tests what the relay assumes of a forge, with refs that guard nothing.
+//! Tests what the relay assumes of a forge, for `gate connect`, `gate check` and `gate rehearse`.
+//!
+//! The tests touch no branch of the users. They push refs below `refs/redlatch/trial/`, and the *trial fence*. The
+//! forge's rules protect that branch like every fence, but no landing uses it.
 
 use redlatch_client::client::random;
 use redlatch_gate::GateError;
@@ -8,14 +11,14 @@ use redlatch_types::records::Text;
 use super::{FENCE_SUBJECT, Store, fence_of, id_bytes};
 use crate::forge::Kind;
 
-/// The name under which the fence of trials is found. No ref has it.
+/// The made-up ref name from which the name of the trial fence is derived. No real ref has this name.
 pub(super) const TRIAL: &str = "trial";
 /// Where the other refs of a trial are.
 pub(super) const TRIAL_REFS: &str = "refs/redlatch/trial/";
-/// A workflow that no event starts.
+/// A workflow for GitHub Actions that no event starts.
 const WORKFLOW: &str = "on: workflow_call\njobs: { trial: { runs-on: ubuntu-latest, steps: [{ run: 'true' }] } }\n";
 
-/// Why the forge has refused a push. `None` if it has taken it.
+/// Why the forge has refused a push. `None` if the push has succeeded, and an error if its outcome is unknown.
 fn refusal(pushed: Result<(), PushFailure>) -> Result<Option<PushFailure>, GateError> {
     match pushed {
         Err(PushFailure::Lost(reason)) => Err(GateError::Unavailable(reason)),
@@ -24,7 +27,7 @@ fn refusal(pushed: Result<(), PushFailure>) -> Result<Option<PushFailure>, GateE
 }
 
 impl Store {
-    /// Moves a fence that guards no ref. Returns its new head.
+    /// Moves the trial fence forward by one commit. Returns its new head.
     pub(crate) fn try_fence(&self) -> Result<Vec<u8>, GateError> {
         let trial = Text::lossy(TRIAL);
         let from = self.fence(&Text::lossy(TRIAL))?;
@@ -39,7 +42,8 @@ impl Store {
         self.remove(&Vec::from_iter(refs.keys().filter(|it| it.starts_with(prefix)).cloned()), &refs)
     }
 
-    /// Why the forge does not keep commits and blobs below `refs/redlatch/`. This test needs no rule.
+    /// Tests that the forge stores commits and blobs below `refs/redlatch/`. Returns the reason if it does not. This
+    /// test can run before the rules are set.
     pub(crate) fn broken_storage(&self) -> Result<Option<String>, GateError> {
         let commit = self.fence_commit(&Fence::default(), 0, false)?;
         let blob = id_bytes(&self.write(&["hash-object", "-w", "--stdin"], "redlatch trial\n")?)?;
@@ -51,12 +55,13 @@ impl Store {
         Ok(fault.map(|it| format!("the forge does not keep candidates and evidence below refs/redlatch/: {it}")))
     }
 
-    /// The first assumption about protected branches that does not hold.
+    /// Tests the assumptions about protected branches. Returns the first one that does not hold, or `None` if all do.
     pub(crate) fn broken_protection(&self) -> Result<Option<String>, GateError> {
         let fence = fence_of(&Text::lossy(TRIAL));
         let head = self.try_fence()?;
         let unrelated = self.fence_commit(&Fence::default(), 0, false)?;
         let free = format!("{TRIAL_REFS}{}", random());
+        // One atomic push creates an unprotected ref, and rewrites the protected fence. The forge must refuse both.
         let forced = self.push_all(&[(&free, &[], &head), (&fence, &head, &unrelated)], None);
         let is_free_moved = self.refs(true)?.contains_key(&free);
         if is_free_moved {
@@ -70,7 +75,9 @@ impl Store {
         })
     }
 
-    /// Adds a workflow to the fence, and removes it. Its text is new, because GitHub accepts a file that a branch has.
+    /// Tests that GitHub lets the relay push a workflow: adds one to the fence, and removes it again. Returns the
+    /// reason if GitHub refuses. The workflow's text is unique, because GitHub demands no permission for a file that
+    /// another branch already has.
     fn refused_workflow(&self, fence: &str, head: &[u8]) -> Result<Option<String>, GateError> {
         let mut id = self.write(&["hash-object", "-w", "--stdin"], &format!("# {}\n{WORKFLOW}", random()))?;
         for (kind, name) in [("100644 blob", "redlatch-trial.yml"), ("040000 tree", "workflows")] {

@@ -1,4 +1,8 @@
 //! What the journal says about the attempts to land each pull request.
+//!
+//! An *attempt* is one landing request in the queue, or one landing that an agent drives itself outside the queue. The
+//! relay passes each leaf to `Attempts::take`. It *follows* a pull request as long as it remembers attempts for it, and
+//! shows the current attempt on the *page*: its comment and status on that pull request.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +39,9 @@ impl From<RequestedV1> for Queued {
 /// One attempt to land a pull request.
 pub(super) struct Attempt {
     pub(super) land: LandPayload,
+    /// The pull request's number, and the head that is to land.
     pub(super) request: PullRequestV1,
+    /// `None` for a landing outside the queue.
     pub(super) queued: Option<Queued>,
     pub(super) end: Option<RequestEndV1>,
     /// Why the relay has given it up after its COMMIT.
@@ -75,19 +81,20 @@ impl Attempt {
 
 /// The attempts for one pull request.
 pub(super) struct Followed {
-    /// The committed attempts and those for its last head, the latest last. Never empty.
+    /// The committed attempts, and the attempts for the pull request's latest head. The newest is last. Never empty.
     attempts: Vec<Attempt>,
-    /// When the journal has last changed one.
+    /// When a leaf has last changed one of the attempts.
     pub(super) changed_at: Monotonic,
-    /// Whether only another leaf can still change the page.
+    /// Whether the page is final, so that it needs no update until another leaf changes an attempt.
     pub(super) is_over: bool,
 }
 
 impl Followed {
-    /// The attempt that the page shows, and what has become of its intent.
+    /// The attempt that the page shows, and the journal's report on its intent, if it has one.
     pub(super) async fn current(&mut self, client: &Client) -> Result<(&Attempt, Option<IntentReport>), Failure> {
         loop {
-            // An agent that retries after a timeout is refused, while its first attempt lands.
+            // Prefer a committed attempt to the newest one. An agent that retries after a timeout is refused, although
+            // its first attempt lands. If the committed attempt turns out to be void, the loop chooses again.
             let landing = self.attempts.iter().rposition(Attempt::is_landing);
             let index = landing.unwrap_or(self.attempts.len() - 1);
             let Some(intent) = self.attempts[index].intent else {
@@ -128,7 +135,7 @@ impl Attempts {
         }
     }
 
-    /// Applies a leaf. `None` if it is about no pull request of this repository.
+    /// Applies a leaf. The result is an `Option` only so that `?` can skip a leaf that adds no attempt.
     pub(super) fn take(&mut self, event: Event, repository: &Name) -> Option<()> {
         let new = match event {
             Event::CheckRequested(job, _) => Attempt::new(
@@ -136,10 +143,10 @@ impl Attempts {
                 job.request.pull_request_optional?,
                 job.requested_optional.map(Queued::from),
             ),
-            Event::Frozen(digest, _, it, _) => {
-                let land = it.payload.land()?.clone();
-                let queued = it.request_optional.map(|it| Queued::from(*it));
-                Attempt { intent: Some(digest), ..Attempt::new(land, it.pull_request_optional?, queued) }
+            Event::Frozen(digest, _, intent, _) => {
+                let land = intent.payload.land()?.clone();
+                let queued = intent.request_optional.map(|it| Queued::from(*it));
+                Attempt { intent: Some(digest), ..Attempt::new(land, intent.pull_request_optional?, queued) }
             }
             Event::Queue(event, _) => self.take_from_queue(*event)?,
             other => return self.take_step(other),
@@ -195,6 +202,8 @@ impl Attempts {
         Some(())
     }
 
+    /// Adds the newest attempt of a pull request. Keeps the earlier attempts that are still landing, and those for the
+    /// same head while there is room. Replaces an earlier attempt of the same landing request.
     fn add(&mut self, new: Attempt) {
         let number = new.request.number;
         let mut attempts = self.0.remove(&number).map(|it| it.attempts).unwrap_or_default();
@@ -212,7 +221,7 @@ impl Attempts {
         self.forget_oldest();
     }
 
-    /// Keeps the number of pull requests within its limit. One that is over goes first.
+    /// Keeps the number of pull requests within its limit. Forgets a pull request whose page is final, if there is one.
     fn forget_oldest(&mut self) {
         if self.0.len() <= FOLLOWED_MAX {
             return;
@@ -227,11 +236,11 @@ impl Attempts {
         }
     }
 
-    /// Finds an attempt, and marks its page for an update.
-    fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool) -> Option<&mut Attempt> {
-        let followed = self.0.values_mut().find(|it| it.attempts.iter().any(&is_meant))?;
+    /// Finds the latest attempt that `is_wanted` selects, and marks its page for an update.
+    fn change(&mut self, is_wanted: impl Fn(&Attempt) -> bool) -> Option<&mut Attempt> {
+        let followed = self.0.values_mut().find(|it| it.attempts.iter().any(&is_wanted))?;
         followed.is_over = false;
         followed.changed_at = Monotonic::now();
-        followed.attempts.iter_mut().rfind(|it| is_meant(it))
+        followed.attempts.iter_mut().rfind(|it| is_wanted(it))
     }
 }

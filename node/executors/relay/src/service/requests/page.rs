@@ -1,4 +1,7 @@
 //! Keeps one comment and one status current on a pull request, replies to orders, and closes it after its landing.
+//!
+//! Together, the comment, the status and the replies are the pull request's *page*. The relay updates each page once in
+//! every round. `story.rs` has the texts. A *denial* is the reply to an order that the relay has not carried out.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,7 +18,8 @@ use crate::forge::{Api, ApiError, CommitState, Kind, Order, Status};
 
 /// How long GitHub and GitLab get to notice that a pull request is merged.
 const MERGE_WAIT: Duration = Duration::from_secs(60);
-/// Each landing changes the place of all others. Behind these places, a comment is edited only after this pause.
+/// Each landing changes the place of all other requests in the queue. To save writing calls, only the first
+/// `FRONT_PLACES` get their comment edited each time. The others are edited at most once in `FAR_BACK_PAUSE`.
 const FRONT_PLACES: usize = 3;
 const FAR_BACK_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// How long a landing outside the queue is followed without a new leaf. It covers the longest check.
@@ -25,7 +29,8 @@ const INTENT_WAIT: Duration = Duration::from_secs(5 * 60);
 /// Most replies that wait for one pull request.
 const REPLIES_MAX: usize = 10;
 
-/// The status of a head without a landing. It is a success, because agents wait for all statuses before they ask.
+/// The status that says how to land a head for which no landing was asked yet. Its state is "success", because agents
+/// wait for all statuses to pass before they ask for a landing.
 pub(super) struct Invitation<'a> {
     pub(super) head: &'a str,
     pub(super) text: &'static str,
@@ -34,7 +39,8 @@ pub(super) struct Invitation<'a> {
 }
 
 impl Invitation<'_> {
-    /// The result of a landing stays. A pending status stays only during a landing.
+    /// Whether the invitation should replace this status. It replaces a missing status, another invitation, and a
+    /// pending status whose landing is over. It never replaces the result of a landing.
     fn replaces(&self, status: &Status) -> bool {
         let is_outdated = INVITATIONS.contains(&status.text.as_str()) && status.text != self.text;
         status.text.is_empty() || is_outdated || (status.is_pending && !self.is_landing)
@@ -49,12 +55,12 @@ pub(super) struct Page {
     /// The commit that has `status`.
     status_commit: String,
     status: Status,
-    /// The orders that have made or ended no request, and have no reply yet. The oldest is first.
+    /// The denied orders that have no reply yet. The oldest is first.
     denied: VecDeque<(Order, Denial)>,
 }
 
 impl Page {
-    /// Notes the reply to an order. After very many orders, only the last ones get one.
+    /// Queues the reply to an order. If more than `REPLIES_MAX` replies wait, the oldest is dropped.
     pub(super) fn answer(&mut self, order: Order, denial: Denial) {
         self.denied.push_back((order, denial));
         if self.denied.len() > REPLIES_MAX {
@@ -62,17 +68,18 @@ impl Page {
         }
     }
 
+    /// Brings the comment and the status up to date, and posts the queued replies.
     pub(super) async fn update(
         &mut self,
         round: &Round<'_>,
         number: u64,
         followed: Option<&mut Followed>,
     ) -> Result<(), Failure> {
-        let mut told = Ok(());
+        let mut shown_result = Ok(());
         if let Some(followed) = followed.filter(|it| !it.is_over) {
-            told = self.tell(round, followed).await.map(|is_over| followed.is_over = is_over);
+            shown_result = self.show_attempt(round, followed).await.map(|is_over| followed.is_over = is_over);
         }
-        // Strangers must not use up the writing calls.
+        // Accounts that may give no orders must not use up the writing calls. Their replies wait until there is room.
         let is_due = |it: &Denial| !it.is_for_stranger() || round.api.has_room(OPTIONAL_WRITES_PERCENT);
         while let Some(index) = self.denied.iter().position(|(_, it)| is_due(it)) {
             let (order, denial) = &self.denied[index];
@@ -83,7 +90,7 @@ impl Page {
             }
             replied?;
         }
-        told
+        shown_result
     }
 
     /// Whether [`Page::invite`] would call the forge.
@@ -99,23 +106,27 @@ impl Page {
         Ok(())
     }
 
-    /// Shows the present attempt. Returns whether it is over.
-    async fn tell(&mut self, round: &Round<'_>, followed: &mut Followed) -> Result<bool, Failure> {
+    /// Shows the current attempt in the comment and the status, and closes the pull request if it has landed. Returns
+    /// whether the page is final.
+    async fn show_attempt(&mut self, round: &Round<'_>, followed: &mut Followed) -> Result<bool, Failure> {
         let api = round.api;
         let age = followed.changed_at.elapsed();
         let (attempt, report) = followed.current(round.client).await?;
         let number = attempt.request.number;
         let commit = hex::encode(&attempt.land.new.0);
-        // An agent can name any number.
+        // An agent's request can name any number. If no such pull request exists, there is nothing to show.
         if self.comment.is_empty() && api.pull_request(number).await.is_err_and(|it| it.is_hidden()) {
             return Ok(true);
         }
         let repository = Some(round.repository.clone());
-        let of = CheckedCommit { commit, repository, repo: String::new(), source: "/".into() };
-        let line = round.entries.iter().filter(|(entry, _)| entry.request.land.resource == attempt.land.resource);
-        let place =
-            line.enumerate().find_map(|(index, (entry, shown))| attempt.is_of(entry.id).then_some((index + 1, shown)));
-        let story = Story { attempt, report, place, tries: round.client.checks(&of).await?.tries, rules: &round.rules };
+        let checked = CheckedCommit { commit, repository, repo: String::new(), source: "/".into() };
+        let branch_queue =
+            round.entries.iter().filter(|(entry, _)| entry.request.land.resource == attempt.land.resource);
+        let place = branch_queue
+            .enumerate()
+            .find_map(|(index, (entry, shown))| attempt.is_of(entry.id).then_some((index + 1, shown)));
+        let story =
+            Story { attempt, report, place, tries: round.client.checks(&checked).await?.tries, rules: &round.rules };
         let (state, status_text) = story.status();
         let is_recent =
             self.commented_at.is_some_and(|it| it.elapsed() < FAR_BACK_PAUSE) && self.status.text == status_text;
@@ -133,6 +144,7 @@ impl Page {
         let is_closed = !story.has_landed() || close(api, &story, age).await?;
         written?;
         let is_finished = is_closed && state != CommitState::Pending;
+        // Outside the queue, no leaf says that an agent has given up. So stop following after some time without a leaf.
         let is_abandoned = place.is_none() && age > if story.lacks_only_intent() { INTENT_WAIT } else { FOLLOWED_FOR };
         Ok(is_finished || is_abandoned)
     }
@@ -181,9 +193,11 @@ async fn close(api: &Api, story: &Story<'_>, age: Duration) -> Result<bool, ApiE
     if !shown.is_open || shown.head != hex::encode(&request.head.0) {
         return Ok(true);
     }
+    // A rebase or squash lands a copy of the head, so the forge cannot notice the landing by itself.
     let is_copy = land.new != request.head
         && queued.as_ref().is_some_and(|it| matches!(it.method, LandingMethod::Rebase | LandingMethod::Squash));
-    // Unlike a merge, an undone copy can land again from the same pull request.
+    // Leave the pull request open if a stop undoes the copy. Unlike a merge, it can land again from the same pull
+    // request.
     if is_copy && story.intent_state() != "done" {
         return Ok(true);
     }

@@ -1,6 +1,9 @@
-//! The texts of the relay's comment and status.
+//! The texts that the relay writes on a pull request. `page.rs` posts them.
 //!
-//! Users' text stays in a code block, where no forge reads links, mentions or commands.
+//! A `Story` describes one attempt to land, as a comment and a commit status. A `Denial` is the reply to an order, such
+//! as `/land`, that the relay has not carried out. An *invitation* is the status that says how to ask for a landing.
+//!
+//! Text that comes from users always goes into a code block, where no forge interprets links, mentions or commands.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +22,7 @@ use crate::forge::{Doubt, Order, PullRequest};
 const LINES_MAX: usize = 100;
 const LINE_CHARS_MAX: usize = 400;
 
-/// The statuses of a head for which no landing was asked.
+/// The texts of the invitation: for a draft, if comments can order a landing, and if only the command line can.
 pub(super) const INVITATIONS: [&str; 3] = [
     "A draft does not land. Mark it as ready.",
     "Comment /land to land it.",
@@ -47,14 +50,14 @@ pub(super) enum Denial {
     UnmappedApp,
     NoSubject,
     Unclear(Doubt),
-    /// The same while a request is open.
+    /// An unclear order while a request is open.
     UnclearInQueue,
-    /// The order may not mean this head.
+    /// The order may have meant an earlier head than this current one.
     UnsureHead(String),
     /// A stop may have come since the order.
     Outdated,
     Stopped,
-    /// The relay does not guard this base.
+    /// This base branch is not protected.
     Unprotected(String),
     NoMethod,
     Replaced,
@@ -65,7 +68,7 @@ pub(super) enum Denial {
 }
 
 impl Denial {
-    /// Whether it answers an account whose orders do not count.
+    /// Whether this reply goes to an account that may not give orders.
     pub(super) fn is_for_stranger(&self) -> bool {
         matches!(self, Denial::MayNotWrite | Denial::UnmappedApp)
     }
@@ -124,13 +127,15 @@ impl Denial {
 pub(super) struct Story<'a> {
     pub(super) attempt: &'a Attempt,
     pub(super) report: Option<IntentReport>,
-    /// Its place in the queue of its branch, from 1 on.
+    /// The attempt's place in the queue of its branch, counted from 1, and its entry. `None` if it is not in the queue.
     pub(super) place: Option<(usize, &'a QueueEntry)>,
+    /// Each run of a check on the attempt's commit.
     pub(super) tries: Vec<CheckTry>,
     pub(super) rules: &'a ConstitutionV1,
 }
 
 impl Story<'_> {
+    /// The state of the attempt's intent. Empty if there is no intent yet.
     pub(super) fn intent_state(&self) -> &str {
         self.report.as_ref().map_or("", |it| &it.state)
     }
@@ -139,12 +144,12 @@ impl Story<'_> {
         ["done", "being_undone", "undone", "not_undone"].contains(&self.intent_state())
     }
 
-    /// Whether an agent outside the queue has its checks, and must now ask for the decision.
+    /// Whether all checks of a landing outside the queue have passed, so that the agent must now submit the intent.
     pub(super) fn lacks_only_intent(&self) -> bool {
         self.attempt.queued.is_none() && self.report.is_none() && self.tries.iter().all(|it| it.state == "passed")
     }
 
-    /// The status of the pull request, and what to do.
+    /// The state and the text of the commit status.
     pub(super) fn status(&self) -> (CommitState, &'static str) {
         match self.intent_state() {
             "done" => (Success, "Landed."),
@@ -181,6 +186,7 @@ impl Story<'_> {
         }
     }
 
+    /// The last try of a check that has failed in that try, if there is such a check.
     fn failed_try(&self) -> Option<&CheckTry> {
         let last: BTreeMap<_, _> = self.tries.iter().map(|it| (&it.check, it)).collect();
         last.into_values().find(|it| ["failed", "nothing_checked"].contains(&it.state.as_str()))
@@ -195,7 +201,7 @@ impl Story<'_> {
         self.failed_try()?.log_digest.as_deref()
     }
 
-    /// The attempt's page in the console: at the origin that persons have added last.
+    /// The URL of the attempt's page in the console. It uses the console's address that persons have added last.
     pub(super) fn link(&self) -> Option<String> {
         let later = self.rules.relying_parties.iter().flat_map(|it| &it.origins);
         let origin = self.rules.webauthn_origins.iter().chain(later).next_back()?;
@@ -205,7 +211,7 @@ impl Story<'_> {
         }
     }
 
-    /// The comment, with the end of a failed log.
+    /// The text of the comment. `log` is the end of a failed check's log, or empty.
     pub(super) fn comment(&self, log: &str) -> String {
         let Attempt { land, queued, end, reason, .. } = self.attempt;
         let commit = hex::encode(&land.new.0);
@@ -218,18 +224,24 @@ impl Story<'_> {
         }
         let cause = reason.clone().or(end.as_ref().filter(|it| it.cause != RequestEnd::Landed).map(describe_end));
         lines.extend(cause.iter().flat_map(|it| it.lines()).map(|it| format!("cause    {}", it.trim())));
-        for it in &self.tries {
-            lines.push(format!("check    {}, try {}: {} {}", it.check, it.number, it.state, it.findings.join("; ")));
-            if it.state != "passed"
+        for run in &self.tries {
+            lines.push(format!(
+                "check    {}, try {}: {} {}",
+                run.check,
+                run.number,
+                run.state,
+                run.findings.join("; ")
+            ));
+            if run.state != "passed"
                 && cause.is_none()
-                && let Some(digest) = &it.log_digest
+                && let Some(digest) = &run.log_digest
             {
                 lines.push(format!("         redlatch check log {digest}"));
             }
         }
         lines.extend(log.lines().filter(|it| !it.is_empty()).map(str::to_owned));
         lines.extend(self.report.iter().flat_map(decision));
-        // Outside a block, every forge makes a link of a commit's id.
+        // Put the landed commit's id outside the code block, so that the forge turns it into a link.
         let landed = if self.has_landed() { format!(" Commit: {commit}") } else { String::new() };
         let link = self.link().map_or(String::new(), |url| {
             let start = if url.starts_with("http://localhost") { ", while `redlatch console` runs" } else { "" };
@@ -240,6 +252,7 @@ impl Story<'_> {
     }
 }
 
+/// The comment's lines about the intent: its receipt, what it still lacks, its approvers and the votes.
 fn decision(report: &IntentReport) -> Vec<String> {
     let mut lines = vec![format!("intent   {}: {}", report.intent, report.summary)];
     lines.extend(report.leaves.iter().filter_map(|it| match &it.leaf.event_view {
@@ -254,13 +267,14 @@ fn decision(report: &IntentReport) -> Vec<String> {
             .findings
             .iter()
             .flat_map(|it| it.sentences.iter().map(|text| format!("         {}: {text}", it.evaluator)));
-        // Verifiers mostly find the same.
+        // Verifiers mostly report the same findings, so show each only once.
         let findings: Vec<String> = findings.filter(|it| !lines.contains(it)).collect();
         lines.extend(findings);
     }
     lines
 }
 
+/// Puts lines into a Markdown code block. Replaces backticks, so that no line can end the block, and cuts long texts.
 fn block(lines: &[String]) -> String {
     let line = |it: &String| {
         let line = escape::line(it.trim_end()).replace('`', "'");

@@ -1,5 +1,11 @@
-//! Reads a pull request when it changes: ends its landing if the forge objects, asks for the one that an account
-//! orders, and finds the reply to every other order.
+//! Reads a pull request whenever it changes, and acts on what it finds. It ends the landing request if the forge
+//! objects.
+//! It submits a request if an account orders a landing. For every other order, it chooses the reply.
+//!
+//! An *order* is a comment, review or label that asks for a landing, or cancels one. Only orders of *writers*, the
+//! accounts that may write to the repository, have an effect. A *look* is one reading of the pull request and its
+//! orders.
+//! The previous look tells which head an order has meant.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,24 +24,27 @@ use super::{ORDER_AGE_MS_MAX, Round};
 use crate::forge::message::Sources;
 use crate::forge::{Demand, Methods, Order, Place, PullRequest, Verb};
 
-/// The longest gap between two looks in which a head counts as unchanged. It could have changed and changed back.
+/// If two looks at most this far apart show the same head, the head is assumed to be unchanged. In a longer gap it
+/// could have changed and changed back.
 const GAP_MAX: Duration = Duration::from_secs(120);
 
-/// What a look has found of the requests for a pull request.
+/// Whether a pull request has a landing request in the queue, after the forge's objections have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Queued {
     None,
-    /// The look has ended the last one.
+    /// This look has ended all open requests.
     Ended,
     Open,
 }
 
-/// The last look at a pull request. The head was read before the orders, so each later order is younger than that head.
+/// The last look at a pull request. The head was read before the orders, so an order that this look lacks was
+/// given after that head was pushed.
 struct Look {
     pull: PullRequest,
     orders: Vec<Order>,
     at: Monotonic,
-    /// Whether two looks have shown the same. Forges count in seconds, so the first can miss a change in its second.
+    /// Whether two looks in a row have shown the same pull request. Forges record whole seconds, so a change right
+    /// after the first look may not alter the pull request's time. Only a second look is sure to find that change.
     is_settled: bool,
 }
 
@@ -44,6 +53,7 @@ struct Look {
 pub(super) struct Watch(Option<Look>);
 
 impl Watch {
+    /// Looks at the pull request if it may have changed, handles its new orders, and queues the replies in `page`.
     /// `pull` is `None` if the pull request is not among the open ones.
     pub(super) async fn update(
         &mut self,
@@ -53,11 +63,13 @@ impl Watch {
         page: &mut Page,
     ) -> Result<(), Failure> {
         let is_idle = pull.is_some_and(|it| round.is_idle(it));
+        // An idle pull request has no recent order, so its first look needs no call to the forge.
         if is_idle && self.0.is_none() {
             self.0 =
                 pull.map(|it| Look { pull: it.clone(), orders: Vec::new(), at: Monotonic::now(), is_settled: true });
         }
         let is_same = self.0.as_ref().is_some_and(|it| Some(&it.pull) == pull);
+        // Nothing has changed, and the last look can be trusted: only renew its time.
         if is_same
             && let Some(look) = &mut self.0
             && (is_idle || (look.is_settled && look.at.elapsed() < GAP_MAX))
@@ -68,7 +80,7 @@ impl Watch {
         let Some(pull) = pull else {
             return round.end_objected(number).await.map(drop);
         };
-        // In this order, each cancel among these orders has had its effect.
+        // Read the orders first. Then `end_objected` sees every cancel among them, and the replies below are correct.
         let orders = round.api.orders(number).await?;
         let queued = round.end_objected(number).await?;
         let new = self.new_orders(round, number, &orders).await?;
@@ -88,14 +100,15 @@ impl Watch {
         Ok(())
     }
 
-    /// The orders without an answer. After a start, the relay's comment has answered all that are older than it.
+    /// The recent orders that the relay has not handled yet. After a restart there is no previous look. Then orders
+    /// that are older than the relay's comment are assumed to be handled.
     async fn new_orders(&self, round: &Round<'_>, number: u64, orders: &[Order]) -> Result<Vec<Order>, Failure> {
         let oldest = world::now_unix_ms().saturating_sub(ORDER_AGE_MS_MAX);
         let was_seen =
             |order: &Order| self.0.as_ref().is_some_and(|look| look.orders.iter().any(|it| it.is_same(order)));
         let mut new =
             Vec::from_iter(orders.iter().filter(|it| it.at > oldest && !it.is_answered && !was_seen(it)).cloned());
-        // A second relay may have carried it out.
+        // Skip the order behind an open request. A second relay may have carried it out.
         for asker in round.entries_of(number).filter_map(|it| it.request.asker_optional.as_ref()) {
             new.retain(|it| (it.at, it.id) != (asker.asked_at, asker.order_id));
         }
@@ -108,7 +121,8 @@ impl Watch {
         Ok(new)
     }
 
-    /// Asks for the ordered landing. A [`Denial`] answers the order; after a [`Failure`] a later round retries.
+    /// Submits the request for an ordered landing. `named` has the digits after `/land`. A [`Denial`] answers the
+    /// order; after a [`Failure`] a later round retries.
     async fn carry_out(
         &self,
         round: &Round<'_>,
@@ -126,6 +140,7 @@ impl Watch {
             return Ok(Err(Denial::NoSubject));
         };
         let before = self.0.as_ref().filter(|it| it.at.elapsed() < GAP_MAX).map(|it| &it.pull);
+        // Without a recent look, the order may be old. It must not outlast a stop or a change of rules.
         if before.is_none() && order.at < round.epoch_since {
             return Ok(Err(Denial::Outdated));
         } else if !is_meant(named, before, &pull) {
@@ -159,14 +174,15 @@ fn denial_of(order: &Order, queued: Queued) -> Option<Denial> {
         (Verb::Unclear(doubt), _) => Some(Denial::Unclear(*doubt)),
         (Verb::Cancel, Queued::Open) => Some(Denial::TooLateToCancel),
         (Verb::Cancel, Queued::Ended) => None,
-        // People remove the label to tidy up, or to add it again.
+        // A removed label gets no reply, because people also remove it to tidy up, or to add it again.
         (Verb::Cancel, Queued::None) => (order.place != Place::Label).then_some(Denial::NothingToCancel),
     }
 }
 
 impl Round<'_> {
     fn demand(&self) -> Demand {
-        // A request can wait for approvals, so they are counted before its freeze.
+        // A request can wait for approvals, so missing ones are no objection here. They are counted before the
+        // intent is frozen.
         Demand::of(&self.forge_rules(), None).without_approvals()
     }
 
@@ -183,8 +199,9 @@ impl Round<'_> {
         Ok(queued)
     }
 
-    /// Returns the `new` orders of writers, and the replies to other accounts. Each of those gets only one reply among
-    /// `all` orders of a pull request, so no two programs answer each other for ever.
+    /// Splits the `new` orders. Returns the orders of writers, and the denials for the other accounts. Each other
+    /// account gets at most one reply in a pull request, so that the relay and a bot cannot answer each other for ever.
+    /// `all` has all orders of the pull request.
     async fn sort_out(&self, new: Vec<Order>, all: &[Order]) -> Result<(Vec<Order>, Vec<(Order, Denial)>), Failure> {
         let mut writers = BTreeSet::new();
         for account in BTreeSet::from_iter(new.iter().map(|it| &it.account)) {
@@ -193,8 +210,8 @@ impl Round<'_> {
             }
         }
         let (of_writers, others): (Vec<_>, Vec<_>) = new.into_iter().partition(|it| writers.contains(&it.account.id));
-        let mut told = BTreeSet::from_iter(all.iter().filter(|it| it.is_answered).map(|it| it.account.id));
-        let denied = others.into_iter().filter(|it| told.insert(it.account.id)).map(|order| {
+        let mut answered_accounts = BTreeSet::from_iter(all.iter().filter(|it| it.is_answered).map(|it| it.account.id));
+        let denied = others.into_iter().filter(|it| answered_accounts.insert(it.account.id)).map(|order| {
             let denial = if order.account.is_app { Denial::UnmappedApp } else { Denial::MayNotWrite };
             (order, denial)
         });
@@ -227,8 +244,9 @@ impl Round<'_> {
     }
 }
 
-/// Whether an order means the present head and base. `before` is a recent look from before the order. Unless that look
-/// shows the same head, the id must be whole: the author can make another commit with the same first digits.
+/// Whether an order certainly means the present head and base. `named` has the digits after `/land`, and `before` is a
+/// recent look from before the order. If that look shows the same head, `named` may be empty or a prefix of the head's
+/// id. Otherwise it must be the whole id, because the author can make another commit with the same first digits.
 fn is_meant(named: &str, before: Option<&PullRequest>, now: &PullRequest) -> bool {
     let is_unchanged = before.is_some_and(|it| it.head == now.head);
     let has_same_base = before.is_none_or(|it| it.base == now.base);

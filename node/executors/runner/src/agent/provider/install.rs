@@ -1,7 +1,9 @@
-//! Gives a worker what the setup of its check installs.
+//! Installs the project's dependencies for a worker. A check's *setup* is the command that installs them. This file
+//! runs that setup before the worker's program, and passes the installed files to the program as an archive.
 //!
-//! The setup runs in a sandbox of its own, on the base commit. So it has no key, prompt or change of the worker, and the
-//! worker's program does not get the setup's hosts. A worker can work without it, so its failure ends no run.
+//! The setup runs in a sandbox of its own, on the base commit. So it sees none of the worker's keys, prompt or changes,
+//! and the worker's program cannot reach the setup's hosts. A worker can work without the dependencies, so a failed
+//! setup does not end the run.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +17,7 @@ use redlatch_types::records::{CheckTermsV1, WorkTermsV1};
 use super::{EXECUTION_VARIABLE, Provider, failure};
 use crate::sandbox::{Program, take_back};
 
-/// The result of the check's setup for one run. The default is that of a run without one.
+/// The result of the check's setup for one run. The default value means that no setup has run.
 #[derive(Default)]
 pub(in crate::agent) struct Installed {
     archive: Option<PathBuf>,
@@ -25,19 +27,21 @@ pub(in crate::agent) struct Installed {
 }
 
 impl Installed {
-    /// The time of the setup counts against the program's limit.
+    /// Gives the program the installed files, and subtracts the setup's duration from the program's time limit.
     pub(super) fn add_to(&self, program: &mut Program) {
         program.time_limit = program.time_limit.saturating_sub(self.duration);
         if let Some(archive) = &self.archive {
             program.begin_with(archive);
-            // After any setup, the script keeps the files that it finds out of the patch.
+            // The script keeps the installed files out of the patch only if it runs a setup command. So give it the
+            // shell's `true`, which does nothing.
             program.variables.insert("REDLATCH_SETUP".to_owned(), "true".to_owned());
         }
     }
 }
 
 impl Provider {
-    /// Runs the setup of the branch's first check that has one, unless the step has its own. `tree` must have only the base.
+    /// Runs the setup of the branch's first check that has a setup. Does nothing if the mission's step has its own
+    /// setup. `tree` must contain the unchanged base commit.
     pub(in crate::agent) async fn install(
         &self,
         assignment: &Assignment,
@@ -76,7 +80,7 @@ impl Provider {
             return Ok(None);
         };
         self.show(assignment.id, &format!("redlatch: the setup of the check runs: {}\n", escape::line(command)));
-        // A setup that hangs leaves the other half to the program.
+        // The setup gets half of the run's time, so that the program still has time if the setup hangs.
         let time_limit = Duration::from_secs(run_seconds) / 2;
         let (mut program, archive) = self.sandbox.lone_setup(tree, time_limit, command, &check.setup_hosts)?;
         program.variables.insert(EXECUTION_VARIABLE.to_owned(), assignment.id.to_string());

@@ -1,4 +1,5 @@
-//! A worker's proof that it is ready, before its mission opens.
+//! A worker's proof that it is ready, before its mission opens. For the duty `Prepare`, the worker tests in advance
+//! that it could do its steps: its configuration fits, it can check out the repository, and each step's setup succeeds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,8 +32,10 @@ impl Provider {
 
     async fn try_step(&self, assignment: &Arc<Assignment>, step: &ContractV1, permit: Permit) -> Result<(), Failure> {
         let work = step.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
-        self.check_work(work, false)?;
-        // An earlier landing can create the branch, or the files that this step's setup needs.
+        let is_delegated = false;
+        self.check_work(work, is_delegated)?;
+        // Skip the checkout and the setup if an earlier step lands on the same branch. That landing may create the
+        // branch, or the files that this step's setup needs.
         let mut earlier = assignment.facts.brief.steps.iter().take_while(|it| !std::ptr::eq(*it, step));
         if earlier.any(|it| it.landing() == step.landing()) {
             return Ok(());

@@ -1,16 +1,22 @@
-//! The script around a program in the sandbox, and the format of its output.
+//! The shell script that wraps a worker's or reviewer's program in the sandbox, and the parser of the script's output.
 //!
-//! Git applies the project's attributes to a worker's files here, so filters run only in the sandbox. A commit can have
-//! files that its own attributes would change. So the script normalises all files before and after the program, and
-//! takes only the difference. A step's setup comes before both, so its changes stay out of the patch.
+//! For a worker, the script also turns the program's changes into a patch. Git then applies the project's
+//! `.gitattributes`, which can start filters, so this must happen inside the sandbox.
+//!
+//! To *normalise* is to apply those attributes to all files. A commit can have files that normalising would change, and
+//! such changes must stay out of the patch. So the script normalises once before and once after the program, and takes
+//! only the difference. A step's setup runs before the first normalising, so its changes stay out of the patch too.
 
 use crate::agent::reply::REPLY_BYTES_MAX;
 
-/// Its output is the program's answer and a zero byte. For a worker, new content of Git LFS and the patch follow. Each
-/// content begins with a line that has its size.
+/// The script. Its output begins with the program's answer and a zero byte. For a worker, the contents of new Git LFS
+/// files follow, each after a line with its size. The patch comes last.
 ///
-/// With `REDLATCH_END`, the script kills the program once that file exists. It then writes its output after a failure
-/// too, and exits with the program's code.
+/// If `REDLATCH_END` names a file, the script kills the program once that file exists. In this mode the script writes
+/// its output even if the program fails, and then exits with the program's code.
+///
+/// The shell variables `start`, `before` and `after` are git trees: the files at the start, and the normalised files
+/// before and after the program. `known` lists the Git LFS objects that existed before the program.
 pub(super) const SCRIPT: &str = r#"own=$PWD/.git/redlatch
 export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
 printf '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired\n[lfs]\nskipDownloadErrors\n[core]\nsafecrlf = false\n' >>.git/config || exit
@@ -56,7 +62,7 @@ pub(super) struct Parts<'a> {
     pub(super) patch: &'a [u8],
 }
 
-/// `None` if a content is cut.
+/// Splits the script's output into its parts. Returns `None` if the content of a Git LFS file is incomplete.
 pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
     let mut parts = output.splitn(2, |it| *it == 0);
     let reply = parts.next()?;

@@ -1,4 +1,6 @@
-//! Checks the section `[worker]` or `[reviewer]`, and says what network its program gets.
+//! Validates the section `[worker]` or `[reviewer]` of the configuration when the service starts, and says which
+//! network access its program needs. The *upstream* is the provider's API in the subsection `api`, which the proxy
+//! calls on behalf of the program.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +20,7 @@ use crate::config::{Price, ProviderConfig, RunnerConfig};
 use crate::model::Model;
 use crate::proxy::{Upstream, price_of};
 
-/// Longest wait for the brain. The journal gives a run ten minutes beyond its time limit.
+/// Longest wait for the brain. It must fit into the ten minutes that the journal gives a run beyond its time limit.
 const BRAIN_SECONDS_MAX: u64 = 120;
 
 /// A checked section `[worker]` or `[reviewer]`.
@@ -30,7 +32,7 @@ pub struct ProviderSetup {
 }
 
 impl ProviderSetup {
-    /// `None` for a runner of checks.
+    /// Validates the section. Returns `None` if the configuration has neither section, so that the runner runs checks.
     pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSetup>, Failure> {
         let usage = |text: &str| Err(Failure::new(ExitCode::Usage, text));
         let (role, mut config) = match (&config.worker, &config.reviewer) {
@@ -88,14 +90,15 @@ impl ProviderSetup {
         self.config.proxy
     }
 
-    /// The prices that can match no model. Their calls get another entry's price, or are refused.
+    /// The entries of `prices` whose names can match no model. Calls to the intended model would get another entry's
+    /// price, or be refused.
     pub(crate) fn flaws(&self) -> impl Iterator<Item = Flaw> {
         let section: &str = self.role.into();
         let texts = self.config.prices.keys().filter_map(|it| price_name_flaw(it));
         texts.map(move |it| Flaw { text: format!("`{section}.prices`: {it}"), is_tolerated: false })
     }
 
-    /// What an operator must know if calls that could be limited are not.
+    /// A warning for the operator if the provider's calls are measured, but no limit applies to all of them.
     pub(crate) fn warning(&self) -> Option<String> {
         let section: &str = self.role.into();
         let is_measured = self.model.is_some() || self.upstream.is_some();
@@ -122,7 +125,8 @@ impl ProviderSetup {
         price.map(Option::unwrap_or_default).map_err(missing)
     }
 
-    /// Read for each program, so that a new key needs no restart.
+    /// Reads the provider's keys, by the name of their environment variable. They are read again for each start of the
+    /// program, so that a new key needs no restart.
     pub(super) fn keys(&self) -> Result<BTreeMap<String, String>, Failure> {
         let mut keys = BTreeMap::new();
         for (variable, path) in &self.config.key_files {
@@ -137,13 +141,15 @@ impl ProviderSetup {
     }
 }
 
-/// The entries of these hosts in a record.
+/// Converts hosts, as an operator types them, to the form in which records list them. A long host takes several
+/// entries.
 fn entries(section: &str, hosts: &[String]) -> Result<Vec<String>, Failure> {
     let entries = endpoint::parse_all(hosts).map_err(|it| Failure::usage(format!("`{section}.hosts`: {it}")))?;
     Ok(entries.iter().map(Name::to_string).collect())
 }
 
-/// Refuses a limit that could not bind, and a surcharge with which a call could cost more than its reservation.
+/// Refuses a limit that could not be enforced, and a price that could match no model. Also refuses a surcharge below
+/// 100 percent, with which a call could cost more than was reserved for it.
 fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
     let invalid = |key: &str, what: &str| Err(Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}")));
     let mut surcharges = config.prices.values().filter_map(|it| it.long);
@@ -157,7 +163,8 @@ fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the settings of the proxy, and gives each host the name that persons confirm.
+/// Checks the settings of the proxy, and returns the upstream if `api` is set. Also rewrites `config.hosts` to the form
+/// in which persons confirm hosts, and adds the upstream's host.
 fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
     let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
     let real = |path: &Path| path.canonicalize().unwrap_or(path.to_owned());
@@ -169,7 +176,7 @@ fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Ups
         return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
     }
     config.proxy |= config.api.is_some();
-    // Without the proxy, any name will do.
+    // Without the proxy, nothing enforces the hosts, so keep each name as it is if it fits into one entry.
     let (kept, parsed): (Vec<_>, Vec<_>) =
         config.hosts.drain(..).partition(|it| !config.proxy && it.len() <= NAME_LEN_MAX);
     config.hosts = [kept, entries(section, &parsed)?].concat();
