@@ -4,6 +4,9 @@
 //! A checkpoint is the text that nodes and witnesses sign. It states the size of the journal and
 //! the root of its Merkle tree. A checkpoint of redlatch has exactly three lines. The format allows
 //! extension lines, but this module refuses them, because no auditor checks them.
+//!
+//! The first line is the *origin*. It names the organism, the history and the *stage*: whether the journal is for
+//! production or development, and whether it runs, or once ran, on one server.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,17 +21,17 @@ use crate::records::{GenesisV1, OrganismClass, OrganismKind, SafetyKernelV1};
 const PRODUCTION_PREFIX: &str = "redlatch";
 const DEVELOPMENT_PREFIX: &str = "redlatch-dev";
 const ONE_SERVER_PREFIX: &str = "redlatch-one-server";
-/// A position follows this prefix.
+/// In an origin, this prefix is followed by the number of leaves that were written on one server.
 const GROWN_PREFIX: &str = "redlatch-one-server-until-";
 
-/// The text is no checkpoint of a redlatch journal.
+/// Why a text is not a checkpoint of a redlatch journal.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum CheckpointError {
-    /// The text does not have exactly three lines that each end in a newline. It may have extension
-    /// lines.
+    /// The text does not have exactly three lines that each end in a newline. A checkpoint with
+    /// extension lines also gets this error.
     #[error("a checkpoint has exactly three lines: origin, size, root")]
     NotThreeLines,
-    /// The first line names no journal.
+    /// The first line is not the origin of a redlatch journal.
     #[error(transparent)]
     Origin(#[from] OriginError),
     /// The second line is not a decimal number without leading zeros.
@@ -53,12 +56,13 @@ pub enum Stage {
     Development,
     /// Like production, but all nodes and witnesses share one server.
     OneServer,
-    /// Production on separate servers. The leaves before this position were written on one server.
+    /// Production that began on one server and has moved to separate servers. The leaves before this position were
+    /// written on one server.
     Grown(u64),
 }
 
-/// The name of a journal: `redlatch/<organism id>/<history>`, with another first part for each other stage. The
-/// nodes' log keys have this name.
+/// The name of a journal. In production it is `redlatch/<organism id>/<history>`. Each other stage has its own prefix
+/// in place of `redlatch`. The nodes' log keys have this name too.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Origin {
     /// Production, development or one server.
@@ -83,7 +87,8 @@ impl GenesisV1 {
 }
 
 impl Origin {
-    /// The name of the same journal in a history that has this kernel.
+    /// Returns the origin of the same journal in history number `history`, in which `kernel` is in force. For a journal
+    /// that began on one server, the kernel says whether it has moved to separate servers.
     #[must_use]
     pub fn under(&self, kernel: &SafetyKernelV1, history: u64) -> Origin {
         let stage = match self.stage {
@@ -93,11 +98,11 @@ impl Origin {
         Origin { stage, organism: self.organism, history }
     }
 
-    /// The class under which the leaf at `position` was written.
+    /// Returns whether the leaf at `position` was written on one server or on separate servers.
     pub fn class_at(&self, position: u64) -> OrganismClass {
         match self.stage {
             Stage::OneServer => OrganismClass::OneServer,
-            Stage::Grown(first) if position < first => OrganismClass::OneServer,
+            Stage::Grown(grown_at) if position < grown_at => OrganismClass::OneServer,
             Stage::Grown(_) | Stage::Production | Stage::Development => OrganismClass::SeparateServers,
         }
     }
@@ -131,7 +136,7 @@ impl Stage {
             Stage::Production => PRODUCTION_PREFIX.to_owned(),
             Stage::Development => DEVELOPMENT_PREFIX.to_owned(),
             Stage::OneServer => ONE_SERVER_PREFIX.to_owned(),
-            Stage::Grown(first) => format!("{GROWN_PREFIX}{first}"),
+            Stage::Grown(grown_at) => format!("{GROWN_PREFIX}{grown_at}"),
         }
     }
 }
@@ -152,8 +157,8 @@ impl FromStr for Origin {
             Some(DEVELOPMENT_PREFIX) => Stage::Development,
             Some(ONE_SERVER_PREFIX) => Stage::OneServer,
             other => {
-                let first = other.and_then(|it| it.strip_prefix(GROWN_PREFIX)).and_then(decode_decimal);
-                Stage::Grown(first.ok_or(OriginError)?)
+                let grown_at = other.and_then(|it| it.strip_prefix(GROWN_PREFIX)).and_then(decode_decimal);
+                Stage::Grown(grown_at.ok_or(OriginError)?)
             }
         };
         let organism = parts.next().and_then(|part| part.parse::<Digest>().ok());
@@ -177,7 +182,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Reads the text of a note, including its last newline.
+    /// Parses the text of a signed note, without the signature lines. The text must include its last newline.
     ///
     /// # Errors
     /// [`CheckpointError`] if the text is not exactly what `Display` writes.

@@ -46,15 +46,16 @@ where
 
     fn from_canonical(bytes: &[u8]) -> Result<Self, NotCanonical> {
         let value: T = minicbor::decode(bytes).map_err(|e| NotCanonical::Malformed(e.to_string()))?;
-        let mut rest = ExpectedBytes(bytes);
-        match minicbor::encode(&value, &mut rest) {
-            Ok(()) if rest.0.is_empty() => Ok(value),
+        let mut expected = ExpectedBytes(bytes);
+        match minicbor::encode(&value, &mut expected) {
+            Ok(()) if expected.0.is_empty() => Ok(value),
             _ => Err(NotCanonical::OtherSpelling),
         }
     }
 }
 
-/// Compares an encoding with the bytes that it must have, without storing it.
+/// A writer that stores nothing, and fails if the written bytes differ from the expected ones. It holds the expected
+/// bytes that have not been written yet.
 struct ExpectedBytes<'a>(&'a [u8]);
 
 /// The encoding differs from the expected bytes.

@@ -1,9 +1,11 @@
-//! Commands as clients and drivers send them, before any check.
+//! Commands to the journal, as they arrive before any check. Clients send commands, and so do *drivers*: the tasks on
+//! the leading node that submit the next step of an intent or a stop.
 //!
 //! A command is canonical CBOR. Its signed parts are [`Envelope`]s. Nothing in it is trusted:
 //! `admit` in the journal verifies every envelope, and `decide` compares the signers with the
-//! state. The drivers' steps (PREPARE, COMMIT, …) have no signature. Each refers to something that
-//! is authorised already, and takes effect only if that is in the expected state.
+//! state. The drivers' steps (PREPARE, COMMIT, …) have no signature. Each such step refers to
+//! something that is authorised already, such as a transaction, and takes effect only if its target is in the expected
+//! state.
 
 use minicbor::{Decode, Encode};
 
@@ -15,10 +17,11 @@ use crate::records::{
 };
 use crate::sign::Envelope;
 
-/// Defines the commands once: [`RawCommand`] with their contents, and [`CommandKind`] without.
+/// Defines two enums from one list of commands: [`RawCommand`], whose variants carry the commands' contents, and
+/// [`CommandKind`], whose variants carry nothing.
 macro_rules! commands {
     ($($(#[doc = $doc:literal])+ #[n($number:tt)] $name:ident $(($($field:tt)*))?,)+) => {
-        /// A command before admission.
+        /// A command that `admit` has not checked yet.
         #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
         pub enum RawCommand {
             $($(#[doc = $doc])+ #[n($number)] $name $(($($field)*))?,)+
@@ -42,7 +45,7 @@ commands! {
     /// Start the organism. Signed by the offline root.
     #[n(1)]
     Bootstrap(#[n(0)] Envelope),
-    /// Move state time forward. Contains clock readings of a majority.
+    /// Move state time forward. Contains the clock readings of a majority of the nodes.
     #[n(2)]
     Tick(#[n(0)] TickNumber, #[n(1)] Vec<Envelope>),
     /// Activate the quorum's first key. Contains the confirmations of the four verifiers.
@@ -51,16 +54,16 @@ commands! {
     /// Freeze an intent. Contains the signed envelope and the proposal's canonical bytes.
     #[n(4)]
     FreezeIntent(#[n(0)] Envelope, #[n(1)] Bytes),
-    /// Decide by quorum and issue the capability. See [`Authorization`].
+    /// Decide an intent by the verifiers' votes, and issue the capability. See [`Authorization`].
     #[n(5)]
     Authorize(#[n(0)] Box<Authorization>),
-    /// Consume the capability.
+    /// PREPARE: use up the intent's capability, and store a transaction for it.
     #[n(6)]
     Prepare(#[n(0)] IntentDigest, #[n(1)] CapabilityId),
     /// Write the commit marker.
     #[n(7)]
     Commit(#[n(0)] TransactionId),
-    /// End a transaction. The state must show that the reason is true.
+    /// End a transaction without an effect. The state must show that the reason is true.
     #[n(8)]
     Abort(#[n(0)] TransactionId, #[n(1)] AbortReason),
     /// Withdraw an intent. Contains the proposer's signed envelope and the withdrawal's canonical
@@ -76,13 +79,13 @@ commands! {
     /// Latch REDs. Contains a segment of the sentinel's outbox, in ascending order.
     #[n(12)]
     LatchRed(#[n(0)] Vec<Envelope>),
-    /// Store a safety attempt before the actuator signs it.
+    /// Store an attempt to carry out a stop, before the actuator signs the attempt.
     #[n(13)]
     StoreSafetyIntent(#[n(0)] Box<SafetyActionIntentV1>),
-    /// Prepare a safety transaction. Signed by the pinned actuator.
+    /// Prepare a safety transaction, which is the transaction that carries out a stop. Signed by the pinned actuator.
     #[n(14)]
     PrepareSafety(#[n(0)] Envelope),
-    /// Claim the latch and write the safety marker.
+    /// Claim the latch for this safety transaction, and write the stop's commit marker.
     #[n(15)]
     ClaimSafety(#[n(0)] TransactionId),
     /// End the latch once all its rollbacks are ordered.
@@ -95,14 +98,14 @@ commands! {
     /// Write a `StateRoot` leaf at the end of this entry.
     #[n(18)]
     Checkpoint,
-    /// Ask for a challenge to a person. Contains the signed envelope and the request's canonical
-    /// bytes.
+    /// Ask the journal for a challenge, which a person signs to answer an intent. Contains the signed envelope and the
+    /// request's canonical bytes.
     #[n(19)]
     OpenChallenge(#[n(0)] Envelope, #[n(1)] Bytes),
-    /// Decide by persons and issue the capability.
+    /// Decide an intent by the approvals of persons, and issue the capability.
     #[n(20)]
     AuthorizeHuman(#[n(0)] Box<HumanAuthorization>),
-    /// Decide by policy and issue the capability.
+    /// Decide an intent by policy clauses, and issue the capability.
     #[n(21)]
     AuthorizePolicy(#[n(0)] Box<PolicyAuthorization>),
     /// Put a committed change of the organism itself into force.
@@ -121,7 +124,7 @@ commands! {
     /// actuator has signed that it stored the pulse.
     #[n(26)]
     ProveStopPath(#[n(0)] Envelope, #[n(1)] Envelope),
-    /// Count a boot of a verifier. Signed by its vote key.
+    /// Record a boot (a numbered start) of a verifier. Signed by its vote key.
     #[n(27)]
     CountBoot(#[n(0)] Envelope),
     /// Record a person's approval. Signed by the person's authenticator.
@@ -133,14 +136,13 @@ commands! {
     /// Act on a mission. Contains the signed envelope and the command's canonical bytes.
     #[n(30)]
     Mission(#[n(0)] Envelope, #[n(1)] Bytes),
-    /// Prove the current contract of a mission. Contains the evidence that a runner signed.
+    /// Prove that a mission's current step or branch has met its contract. Contains the evidence that a runner signed.
     #[n(31)]
     VerifyMission(#[n(0)] Box<MissionReadingV1>),
     /// Record a person's answer about a mission. Signed by the person's authenticator.
     #[n(32)]
     AnswerMission(#[n(0)] Box<MissionAnswerV1>),
-    /// Make the next step of a node's joining that persons have decided. Contains the roster after
-    /// the step.
+    /// Take the next step in adding a node that persons have approved. Contains the roster after the step.
     #[n(33)]
     AdvanceRoster(#[n(0)] Box<RosterV1>),
     /// Ask the runners for a named check. Contains the signed envelope and the request's canonical
@@ -164,12 +166,13 @@ commands! {
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's
 /// number.
 const ARRAY_OF_TWO: u8 = 0x82;
-/// Integers from 24 on follow in a byte of their own after this one (RFC 8949 §3.1). Smaller ones
-/// are encoded in this place.
+/// CBOR encodes an integer from 24 to 255 as this byte, followed by a byte with the value (RFC 8949 §3.1). A smaller
+/// integer is a single byte.
 const ONE_BYTE_FOLLOWS: u8 = 0x18;
 
 impl CommandKind {
-    /// The kind of a command, from its first bytes. `None` if they are not canonical.
+    /// Reads the kind of an encoded command from its first bytes, without decoding the rest. Returns `None` if those
+    /// bytes are not canonical, or if the kind is unknown.
     pub fn peek(command: &[u8]) -> Option<CommandKind> {
         let number = match command {
             [ARRAY_OF_TWO, ONE_BYTE_FOLLOWS, long, ..] if *long >= ONE_BYTE_FOLLOWS => *long,
@@ -191,8 +194,8 @@ pub struct HumanAuthorization {
     /// The sentinel's GREEN.
     #[n(1)]
     pub green: Envelope,
-    /// Approvals, ascending by challenge. Empty from the feature level on at which the journal
-    /// records them when they arrive.
+    /// Approvals, ascending by challenge. Empty from feature level 7 on, because the journal then records
+    /// each approval when it arrives.
     #[n(2)]
     pub approvals: Vec<HumanApprovalV1>,
     /// The verifiers' confirmations, if persons have approved a change. Not encoded if empty.

@@ -1,8 +1,9 @@
 //! A host and a port that a command in a sandbox may reach.
 //!
-//! Records list endpoints as [`Name`]s, and released programs cannot read a longer name. So a long endpoint takes several
-//! entries `TAG/NUMBER/PART`, in any order. The tag begins the digest of the whole. Earlier builds read such an entry as no
-//! endpoint, so their proxy permits nothing for it.
+//! Records store endpoints in lists of [`Name`]s. A name has at most 64 characters, and released programs cannot read a
+//! longer one. So a longer endpoint is split into several *entries* of the form `TAG/NUMBER/PART`, which may appear in
+//! the list in any order. The *tag* is the start of the digest of the whole endpoint, and shows which entries belong
+//! together. Earlier builds do not recognise such an entry as an endpoint, so their proxy permits nothing for it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +13,7 @@ use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::NAME_LEN_MAX;
 
-/// The port of an endpoint that names none.
+/// The port of an endpoint that is written without a port.
 const HTTPS_PORT: u16 = 443;
 /// Most characters of a host's name in the DNS.
 const HOST_LEN_MAX: usize = 253;
@@ -23,17 +24,18 @@ const PART_LEN: usize = NAME_LEN_MAX - TAG_LEN - 3;
 /// Most entries of one endpoint.
 pub(crate) const ENTRIES_MAX: usize = (HOST_LEN_MAX + "/65535".len()).div_ceil(PART_LEN);
 
-/// `example.org` for port 443, or `example.org:8443`. A [`Name`] has no colon, so records have `example.org/8443`.
+/// A host and a port. A person writes `example.org` for port 443, or `example.org:8443` for another port. A [`Name`]
+/// cannot contain a colon, so records store the latter as `example.org/8443`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Endpoint {
-    /// The host, and a slash with the port unless that is 443.
+    /// `HOST/PORT`, or only `HOST` if the port is 443.
     text: String,
-    /// Its first entry in a record.
+    /// The endpoint's first entry in a record.
     name: Name,
     port: u16,
 }
 
-/// The text is no endpoint.
+/// The text is not a valid endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a host: write a name such as example.org or example.org:8443, of up to {HOST_LEN_MAX} characters, \
@@ -52,18 +54,20 @@ impl Endpoint {
         self.port
     }
 
-    /// Its form in records. A long endpoint needs all of its [`entries`](Endpoint::entries), and this is only the first.
+    /// Returns the endpoint's first entry in a record. That is the whole endpoint only if it is short. To store a long
+    /// endpoint, use all of its [`entries`](Endpoint::entries).
     pub fn into_name(self) -> Name {
         self.name
     }
 
-    /// Its entries in the list of a record: one, unless it is longer than a [`Name`].
+    /// Returns the entries that store this endpoint in a record's list. One entry is enough if the endpoint fits into a
+    /// [`Name`].
     pub fn entries(&self) -> Vec<Name> {
         entries_of(&self.text).unwrap_or_default()
     }
 }
 
-/// `None` if the text has a character that no name can have.
+/// Splits the text of an endpoint into entries. Returns `None` if the text has a character that names do not allow.
 fn entries_of(text: &str) -> Option<Vec<Name>> {
     if text.len() <= NAME_LEN_MAX {
         return Some(vec![Name::new(text).ok()?]);
@@ -75,7 +79,7 @@ fn entries_of(text: &str) -> Option<Vec<Name>> {
     parts.map(|it| Name::new(&entry(it)).ok()).collect()
 }
 
-/// The tag and the text of an entry that is a part of a long endpoint.
+/// Splits an entry `TAG/NUMBER/PART` of a long endpoint into its tag and its part. Returns `None` for any other entry.
 fn as_part(entry: &Name) -> Option<(&str, &str)> {
     let (tag, rest) = entry.as_str().split_once('/')?;
     let (_number, part) = rest.split_once('/')?;
@@ -87,34 +91,37 @@ pub fn has_long(entries: &[Name]) -> bool {
     entries.iter().any(|it| as_part(it).is_some())
 }
 
-/// The endpoint that begins with the entry `first`, if the list has exactly its entries.
+/// Reads the endpoint whose first entry is `first`. Returns `None` if `first` is not the first entry of a valid
+/// endpoint, or if the entries with its tag in `list` are not exactly the entries of that endpoint.
 fn read_from(first: &Name, list: &BTreeSet<&Name>) -> Option<Endpoint> {
-    let own = match as_part(first) {
+    let endpoint_entries = match as_part(first) {
         Some((tag, _)) => {
             list.iter().copied().filter(|it| as_part(it).is_some_and(|(other, _)| other == tag)).collect()
         }
         None => vec![first],
     };
-    let text = String::from_iter(own.iter().map(|it| as_part(it).map_or(it.as_str(), |(_, part)| part)));
-    text.parse().ok().filter(|it: &Endpoint| it.name == *first && it.entries().iter().eq(own))
+    let text = String::from_iter(endpoint_entries.iter().map(|it| as_part(it).map_or(it.as_str(), |(_, part)| part)));
+    text.parse().ok().filter(|it: &Endpoint| it.name == *first && it.entries().iter().eq(endpoint_entries))
 }
 
-/// Reads a record's list in its order. An entry that belongs to no endpoint is an error.
+/// Reads the endpoints of a record's list, in the order of their first entries. An entry that belongs to no endpoint is
+/// returned as an `Err`.
 pub fn read_all<'a>(entries: impl IntoIterator<Item = &'a Name>) -> Vec<Result<Endpoint, &'a Name>> {
     let entries = Vec::from_iter(entries);
     let list = BTreeSet::from_iter(entries.iter().copied());
     let read = Vec::from_iter(entries.into_iter().map(|it| read_from(it, &list).ok_or(it)));
+    // The later entries of a long endpoint are errors so far, because no endpoint begins with them. Drop those errors.
     let used = BTreeSet::from_iter(read.iter().flatten().flat_map(Endpoint::entries));
     read.into_iter().filter(|it| !matches!(it, Err(entry) if used.contains(*entry))).collect()
 }
 
-/// The hosts that a person has typed, as a record has them: ascending, and without repeats.
+/// Converts the hosts that a person has typed into the entries of a record: ascending, and without repeats.
 pub fn parse_all(typed: &[String]) -> Result<Vec<Name>, BadEndpoint> {
     let endpoints: Vec<Endpoint> = typed.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
     Ok(Vec::from_iter(BTreeSet::from_iter(endpoints.iter().flat_map(Endpoint::entries))))
 }
 
-/// The hosts of a record, as a person types them.
+/// Converts the entries of a record into hosts as a person would type them.
 pub fn as_typed<'a>(hosts: impl IntoIterator<Item = &'a Name>) -> Vec<String> {
     let texts = read_all(hosts).into_iter().map(|it| it.map_or_else(Name::to_string, |endpoint| endpoint.text));
     texts.map(|it| it.replace('/', ":")).collect()

@@ -4,6 +4,9 @@
 //! A leaf of the tree is the canonical CBOR of one [`Event`]. It contains the signed records that
 //! it is based on, so that a replay can repeat every check from the leaves alone. It also contains
 //! everything that the state machine needs to apply the event.
+//!
+//! This module also classifies the events: by who must sign the journal's head after them, and by whether they change
+//! the *governance* (roster, constitution, keys and epochs), which processes outside the cluster must follow.
 
 use std::fmt;
 
@@ -28,7 +31,7 @@ use crate::sign::Envelope;
 mod reply;
 pub use reply::{Accepted, Reply};
 
-/// The client command that an event answers. The journal remembers it until `expires_at`.
+/// The client command that caused an event. The journal remembers it until `expires_at`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Origination {
@@ -69,7 +72,7 @@ pub enum GroundCause {
     RootAct(#[n(0)] u64),
 }
 
-/// A ground: what is frozen, and why. It lasts until people name it in a reset.
+/// A ground is one stop: it says which scopes are frozen, and why. It lasts until persons name it in a reset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Ground {
@@ -131,13 +134,15 @@ pub enum Event {
     /// The organism started.
     #[n(1)]
     Bootstrapped(#[n(0)] Box<GenesisV1>, #[n(1)] Envelope),
-    /// State time moved forward.
+    /// State time moved forward. Contains the tick's number, the new state time and the nodes' clock readings.
     #[n(2)]
     Ticked(#[n(0)] TickNumber, #[n(1)] u64, #[n(2)] Vec<Envelope>),
-    /// The quorum has a new key.
+    /// The quorum has a new key. Contains its epoch, the group key, the digest of its public key package and the
+    /// verifiers' confirmations.
     #[n(3)]
     QuorumKeyActivated(#[n(0)] KeyEpoch, #[n(1)] PublicKey, #[n(2)] Digest, #[n(3)] Vec<Envelope>),
-    /// The intent is frozen. From now on verifiers and sentinel may sign statements about it.
+    /// The intent is frozen. From now on verifiers and sentinel may sign statements about it. The number is the state
+    /// time of this event.
     #[n(4)]
     Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Box<Origination>),
     /// An authority has decided, and the capability is issued.
@@ -155,10 +160,10 @@ pub enum Event {
     /// The proposer withdrew the intent.
     #[n(9)]
     Withdrawn(#[n(0)] IntentDigest, #[n(1)] Box<Origination>),
-    /// The executor has claimed the effect and is about to make it.
+    /// The executor has claimed the effect and is about to carry it out. The digest is the effect's key.
     #[n(10)]
     EffectClaimed(#[n(0)] TransactionId, #[n(1)] MarkerNumber, #[n(2)] Digest, #[n(3)] Envelope),
-    /// The executor reported the outcome.
+    /// The executor reported the outcome. The bytes are the resource's head that it observed.
     #[n(11)]
     EffectReported(#[n(0)] TransactionId, #[n(1)] OutcomeKind, #[n(2)] Bytes, #[n(3)] Envelope),
     /// A latch came before the claim. The effect was not made, so there is nothing to undo.
@@ -198,7 +203,8 @@ pub enum Event {
     /// The sentinel knows that the stop is finished.
     #[n(22)]
     OutboxAcknowledged(#[n(0)] LatchNumber, #[n(1)] Envelope),
-    /// A command of an enrolled subject was refused. Kept for audits.
+    /// A command of an enrolled subject was refused. Kept for audits. The digest is that of the command's signed
+    /// record.
     #[n(23)]
     Refused(#[n(0)] SubjectId, #[n(1)] Refusal, #[n(2)] Digest),
     /// Digest of the state after all previous events.
@@ -213,7 +219,7 @@ pub enum Event {
     /// This constitution is now in force.
     #[n(28)]
     ConstitutionAmended(#[n(0)] Box<ConstitutionV1>),
-    /// This grant is now in force. It replaces the other grant, if one is named.
+    /// This grant is now in force. If the event has a grant id, the new grant replaces the grant with that id.
     #[n(29)]
     GrantGiven(#[n(0)] Option<GrantId>, #[n(1)] Box<AutonomyGrantV1>),
     /// This subject is enrolled, changed or revoked.
@@ -252,8 +258,7 @@ pub enum Event {
     /// of any effect.
     #[n(40)]
     RollbackOrdered(#[n(0)] Box<RollbackOrderV1>),
-    /// A verifier has started. The journal remembers the boot even if the verifier's disk forgets
-    /// it.
+    /// A verifier has started. The journal keeps the boot's number even if the verifier's disk loses it.
     #[n(41)]
     BootCounted(#[n(0)] Box<BootClaimV1>, #[n(1)] Envelope),
     /// A person approved the intent. The approval counts until the intent is decided or ends.
@@ -269,7 +274,8 @@ pub enum Event {
     /// A mission changed.
     #[n(45)]
     Mission(#[n(0)] Box<MissionEventV1>),
-    /// People can read the records of this many ended missions, in the order of their ends.
+    /// An operator has confirmed the export of the records of this many missions, counted in the order in which they
+    /// ended.
     #[n(46)]
     MissionsRecorded(#[n(0)] u64, #[n(1)] Box<Origination>),
     /// The intent ended, because the activation of this transaction has ended its epoch.
@@ -293,7 +299,8 @@ pub enum Event {
     /// A client has recorded evidence, or has asked for it.
     #[n(53)]
     Evidence(#[n(0)] Box<EvidenceActV1>, #[n(1)] Box<Origination>),
-    /// A landing request has changed. It can end without a command.
+    /// A landing request has changed. The origination is absent if no client command caused the change, as can happen
+    /// when a request ends.
     #[n(54)]
     Queue(#[n(0)] Box<QueueEventV1>, #[n(1)] Option<Box<Origination>>),
 }
@@ -302,7 +309,7 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Authorized {
-    /// The one decision.
+    /// The decision. An intent has only one.
     #[n(0)]
     pub decision: AuthorityDecisionV1,
     /// The capability. It can be used once.
@@ -329,13 +336,13 @@ pub struct Authorized {
 /// The evidence for a decision. Exactly one variant applies.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Basis {
-    /// Votes.
+    /// The verifiers decided by their votes.
     #[n(1)]
     Quorum(#[n(0)] Box<QuorumBasis>),
-    /// Persons. Contains the decision, and the approvals in the order of its approvers.
+    /// Persons decided. Contains the decision, and the approvals in the order of its approvers.
     #[n(2)]
     Human(#[n(0)] Box<HumanDecisionV1>, #[n(1)] Vec<HumanApprovalV1>),
-    /// Policy clauses. Contains the decision and the gate receipts.
+    /// Policy clauses decided. Contains the decision and the gate receipts.
     #[n(3)]
     Policy(#[n(0)] Box<PolicyDecisionV1>, #[n(1)] Vec<Envelope>),
 }
@@ -381,7 +388,7 @@ enum SigningClass {
     Stop,
     /// It only records something.
     Record,
-    /// It only records something, and no party waits for its receipt.
+    /// It only records something, and no party waits for its receipt. So the nodes need not sign a head after it.
     WithoutHead,
 }
 
@@ -417,8 +424,8 @@ impl Event {
         self.signing_class() != SigningClass::WithoutHead
     }
 
-    /// Whether the event is positive. A node that holds a RED which is not latched yet does not
-    /// cosign a positive event.
+    /// Whether the event is positive, which means that it permits something. While a node has received a RED that the
+    /// journal has not latched yet, the node does not cosign a positive event.
     pub fn is_positive_marker(&self) -> bool {
         self.signing_class() == SigningClass::Positive
     }
@@ -435,12 +442,12 @@ impl Event {
     }
 
     /// Whether the event belongs to a stop. Nodes always cosign a head over such an event, even
-    /// while they hold a RED.
+    /// while they have a RED that the journal has not latched yet.
     pub fn is_stop(&self) -> bool {
         self.signing_class() == SigningClass::Stop
     }
 
-    /// Enrolling widens trust. Revoking does not.
+    /// Classifies the event. A change of a subject or of a person's key widens trust, unless it is a revocation.
     fn signing_class(&self) -> SigningClass {
         match self {
             Event::Committed(..)
@@ -524,7 +531,8 @@ impl Event {
         act.recovery_optional.as_ref()
     }
 
-    /// What the event changes for processes outside the cluster, if anything.
+    /// Returns what the event changes for processes outside the cluster, or `None` if it changes nothing for them. A
+    /// change of a subject counts only if the subject has an admission.
     pub(crate) fn governance_change(&self) -> Option<GovernanceChange<'_>> {
         Some(match self {
             Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => GovernanceChange::Roster(roster),

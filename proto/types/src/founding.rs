@@ -1,15 +1,16 @@
-//! When the journal of a production organism may begin: with the words of every seat and every person.
+//! Decides when the journal of a production organism may begin: only after every party of the genesis has consented.
+//!
+//! A *word* is a party's signed consent to the founding. A *seat* is a node, a verifier, the sentinel or the actuator.
+//! Before the journal begins, a node collects the words of all seats and all persons.
 //!
 //! ```text
 //!   genesis ─▶ parties: nodes, verifiers, sentinel, actuator, persons
 //!   FoundingWordV1 of each ─▶ FoundingWords ─▶ missing: who has not agreed, and why a word does not count
 //! ```
 //!
-//! A word is a party's signed consent to the founding.
-//!
-//! A word names the bundle that has the party's keys. So no party agrees to a beginning that another
-//! root has prepared. A word of a seat also says that its disk is empty. So wiped disks never begin a
-//! second journal while any seat remembers the first one.
+//! A word names the founding bundle that contains the party's keys. So the word does not count for a founding that
+//! another root has prepared. The word of a seat also says that the seat's disk is empty. So nodes with wiped disks
+//! cannot begin a second journal while any seat still remembers the first one.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,19 +19,19 @@ use crate::limits::{HOUR_MS, MINUTE_MS};
 use crate::records::{ActorKind, FoundingWordV1, GenesisV1};
 use crate::{Digest, Envelope, PublicKey, Scope, Signed};
 
-/// How long a word counts.
+/// How long a word stays valid after it was signed.
 pub const WORD_AGE_MS_MAX: u64 = 24 * HOUR_MS;
-/// How far a word may be ahead of the clock of the node that judges it.
+/// How far a word's signing time may be ahead of the clock of the node that checks the word.
 pub const WORD_AHEAD_MS_MAX: u64 = 5 * MINUTE_MS;
 
-/// A party whose word the beginning needs.
+/// A party that must consent before the journal begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundingParty {
     /// Role and name, for example `node/n1`. Persons are named `person/anna`.
     pub name: String,
     /// The key that signs its word.
     pub key: PublicKey,
-    /// Whether it has a seat, and so a disk that must be empty.
+    /// Whether the party is a seat and not a person. The disk of a seat must be empty.
     pub is_seat: bool,
 }
 
@@ -60,7 +61,8 @@ pub fn parties(genesis: &GenesisV1) -> Vec<FoundingParty> {
     nodes.chain(verifiers).chain(pinned).chain(persons).collect()
 }
 
-/// Why a word is not accepted at all. It does not prove that the named party has said anything.
+/// Why an envelope is not accepted as a word at all. Such an envelope does not prove that the party that it names has
+/// said anything.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAWord {
     /// The envelope is not a signed founding word of this organism.
@@ -69,7 +71,7 @@ pub enum NotAWord {
     /// The genesis does not have the party.
     #[error("the genesis has no party {0}")]
     UnknownParty(String),
-    /// Another key than the party's has signed.
+    /// The word is signed with a key that is not the party's.
     #[error("the word of {0} is signed with another key than the one in the genesis")]
     WrongKey(String),
 }
@@ -77,9 +79,9 @@ pub enum NotAWord {
 /// Why a party has not agreed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objection {
-    /// It has said nothing.
+    /// No word of the party has arrived.
     Silent,
-    /// It has another bundle.
+    /// Its word names a different founding bundle.
     OtherBundle,
     /// Its disk has data of this organism, or it remembers a head.
     NotEmpty,
@@ -120,13 +122,15 @@ pub struct FoundingWords {
 }
 
 impl FoundingWords {
-    /// No words yet, for a genesis and the bundle that contains it.
+    /// Creates an empty collection for `genesis`. `bundle_digest` identifies the founding bundle that contains the
+    /// genesis.
     pub fn new(genesis: &GenesisV1, bundle_digest: Digest) -> FoundingWords {
         FoundingWords { scope: genesis.scope(), bundle_digest, parties: parties(genesis), words: BTreeMap::new() }
     }
 
-    /// Receives a word. The latest word of a party counts, also if it takes back an earlier one.
-    /// Returns why the word does not count, if it does not.
+    /// Receives a word. Returns `None` if it is a valid consent, and otherwise the reason why it is not.
+    ///
+    /// Only the latest word of each party is kept, even if that word takes back an earlier consent.
     ///
     /// # Errors
     /// [`NotAWord`] if the party that it names has not signed it.
@@ -143,13 +147,14 @@ impl FoundingWords {
             return Err(NotAWord::WrongKey(name));
         }
         let objection = self.objection(party, word, now_ms);
-        // A word from the future gives way to every other one, or it would outlive them.
-        let limit = now_ms.saturating_add(WORD_AHEAD_MS_MAX);
-        let is_latest = self.words.get(&name).is_none_or(|it| {
-            let known_at = it.record().signed_at;
-            known_at <= word.signed_at || known_at > limit
+        // Any word replaces a stored word that is dated too far in the future. Otherwise the stored word would look
+        // newer than all the party's correctly dated words, and would block them.
+        let latest_valid_time = now_ms.saturating_add(WORD_AHEAD_MS_MAX);
+        let replaces_stored = self.words.get(&name).is_none_or(|stored| {
+            let stored_signed_at = stored.record().signed_at;
+            stored_signed_at <= word.signed_at || stored_signed_at > latest_valid_time
         });
-        if is_latest {
+        if replaces_stored {
             self.words.insert(name, signed);
         }
         Ok(objection)
@@ -168,7 +173,7 @@ impl FoundingWords {
         missing.collect()
     }
 
-    /// The signed words. Anyone may bring them to another node.
+    /// The signed words. Anyone may forward them to another node.
     pub fn envelopes(&self) -> impl Iterator<Item = &Envelope> {
         self.words.values().map(Signed::envelope)
     }

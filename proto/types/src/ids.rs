@@ -1,8 +1,8 @@
 //! Identifiers. Each kind is a type of its own, so that the compiler notices when two kinds are
 //! confused.
 //!
-//! Digest identifiers are hashes of bytes. Numbers count within one history. Names are short
-//! lower-case words that people choose.
+//! Digest identifiers are hashes of bytes. Numeric identifiers are counters within one history of the journal. Names
+//! are short lower-case words that people choose.
 
 use std::fmt;
 use std::str::FromStr;
@@ -76,7 +76,7 @@ digest_id! {
     TransactionId;
     /// A grant, which permits a subject to act autonomously: SHA-256 of its record.
     GrantId;
-    /// One event of a client. The client chooses it, and it is the idempotency key of the command.
+    /// The idempotency key of a client's command. The client chooses it.
     EventId;
     /// A resource that effects change, for example one ref of a repository.
     ResourceId;
@@ -89,7 +89,7 @@ digest_id! {
 number_id! {
     /// A node of the roster. openraft uses the same number.
     NodeId;
-    /// Number of a tick. The first tick is 1; 0 means that there was none.
+    /// Number of a tick. The first tick is 1; 0 means that there has been no tick yet.
     TickNumber;
     /// Number of a commit marker. Together with the history it is the fencing token of an effect.
     MarkerNumber;
@@ -127,7 +127,8 @@ impl Name {
     /// Checks `text` and wraps it.
     ///
     /// # Errors
-    /// [`NotAName`] if the text has no character or more than 64, or one that is not allowed.
+    /// [`NotAName`] if the text is empty, is longer than 64 characters, has a character that is not allowed, or does
+    /// not start with a letter or digit.
     pub fn new(text: &str) -> Result<Name, NotAName> {
         let allowed = |b: u8| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-' | b'/');
         let starts_well = text.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric());
@@ -216,7 +217,7 @@ name_id! {
     SubjectId;
     /// One of the four voting verifiers.
     VerifierId;
-    /// A set of principals that one failure or one attack could affect together.
+    /// A set of parties that one failure or one attack could affect together.
     FailureDomain;
     /// A mission: a longer task of several agents.
     MissionId;
@@ -230,7 +231,8 @@ impl MissionNumber {
 }
 
 impl MissionId {
-    /// The number of the mission with this name. `None` if the journal gives no such name.
+    /// The number of the mission with this name. `None` if the name is not exactly of the form that `MissionNumber::id`
+    /// produces, such as `m7`.
     pub fn number(&self) -> Option<MissionNumber> {
         let number = self.as_str().strip_prefix('m')?.parse().ok()?;
         let number = MissionNumber(number);

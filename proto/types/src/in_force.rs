@@ -11,12 +11,13 @@
 //! event of the same kind. It cannot notice in this way that the latest event is missing. For that
 //! it must compare its state with what a majority of nodes reports.
 //!
-//! The quorum's key has epochs that only grow, and ends when its verifiers are replaced. A newer
-//! autonomy epoch is accepted in any order, so that a stop never waits for a missing event.
+//! The epoch of the quorum's key only grows, and the key becomes void when its verifiers are replaced. A newer
+//! autonomy epoch is accepted even if earlier events are missing, so that a stop never waits for them.
 //!
-//! An act of the root can begin a new history after the nodes have lost the journal. It names the
-//! acts that the new journal lacks, and a number that no epoch has reached. It follows whether or
-//! not this process has seen the lost changes, and gives the same governance in both cases.
+//! A *recovery* is an act of the root that begins a new history after the nodes have lost the journal. It lists the
+//! earlier acts that the restored journal lacks. It also states a `last_number` that no epoch has reached, and all
+//! counters continue after that number. So a process can apply a recovery whether or not it has seen the lost changes,
+//! and arrives at the same governance in both cases.
 //!
 //! The journal has already checked every event. This module checks only the order.
 
@@ -83,10 +84,10 @@ pub struct InForceV1 {
     /// Number of acts of the root so far.
     #[n(7)]
     pub root_acts: u64,
-    /// Position after the last `EpochPublished` leaf that was applied. Earlier ones are ignored.
+    /// Position after the last `EpochPublished` leaf that was applied. Such leaves at earlier positions are ignored.
     #[n(8)]
     pub epoch_next: u64,
-    /// Positions of the root's acts after that leaf. Each act raised the autonomy epoch by one.
+    /// Positions of the root's acts after the last `EpochPublished` leaf. Each act raised the autonomy epoch by one.
     #[n(9)]
     pub acts_since: Vec<u64>,
     /// Keys of the sentinels that the root has replaced. A stop (RED) that one of them has signed
@@ -108,11 +109,11 @@ pub struct InForceV1 {
     pub repositories: BTreeMap<Name, Text>,
 }
 
-/// What a listener needs to know of an admitted subject.
+/// What a service that accepts TLS connections needs to know about an admitted subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct AdmittedV1 {
-    /// Position of the leaf that says so. Earlier leaves about the subject are ignored.
+    /// Position of the leaf that these facts come from. Earlier leaves about the subject are ignored.
     #[n(0)]
     pub position: u64,
     /// The kind of subject.
@@ -130,7 +131,8 @@ pub struct AdmittedV1 {
 }
 
 impl AdmittedV1 {
-    /// The admissions of these subjects, as the nodes have listed them.
+    /// Returns the admissions in a list of subjects that the nodes have reported. Skips subjects without an admission.
+    /// The list does not say which leaf an admission comes from, so each gets the position 0.
     pub fn of_all(subjects: &[ClientIdentityV1]) -> impl Iterator<Item = (&SubjectId, AdmittedV1)> {
         subjects
             .iter()
@@ -199,13 +201,15 @@ impl InForceV1 {
         }
     }
 
-    /// Whether an event changes the governance in force, so that every follower must apply it.
+    /// Whether an event changes the governance in force. Every process that follows the journal must apply such an
+    /// event.
     pub fn is_changed_by(event: &Event) -> bool {
         event.governance_change().is_some()
     }
 
-    /// Whether an event counts only after all earlier changes. An epoch, an admission and a repository
-    /// count in any order, so that a stop or a revocation never waits for witnesses.
+    /// Whether an event may be applied only after all earlier changes of the governance. A new autonomy epoch, an
+    /// admission and an added repository may be applied in any order. So a stop or a revocation never waits for the
+    /// witnesses to cosign an earlier change.
     pub fn needs_order(event: &Event) -> bool {
         use GovernanceChange::{Epoch, Repository, Subject};
         let change = event.governance_change();
@@ -217,8 +221,8 @@ impl InForceV1 {
         match event.governance_change() {
             Some(GovernanceChange::Epoch(_)) => position < self.epoch_next,
             Some(GovernanceChange::Subject(subject, _)) => {
-                let known = self.admitted.get(&subject.subject_id);
-                known.is_some_and(|it| position <= it.position)
+                let admitted = self.admitted.get(&subject.subject_id);
+                admitted.is_some_and(|it| position <= it.position)
             }
             Some(GovernanceChange::Repository(it)) => self.repositories.get(&it.name) == Some(&it.url),
             _ => position < self.next,
@@ -228,12 +232,13 @@ impl InForceV1 {
     /// Applies a proven event.
     ///
     /// # Errors
-    /// [`NotApplied`] if the event does not follow. Nothing has changed then.
+    /// [`NotApplied`] if the event is not a valid next change. Nothing has changed then.
     pub fn take(&mut self, proven: &ProvenEvent) -> Result<Applied, NotApplied> {
         self.apply(proven.event(), proven.index())
     }
 
-    /// Applies an event that the caller has proven, or will prove before the result counts.
+    /// Applies an event that the caller has proven, or will prove before it uses the result. The changes that may come
+    /// in any order return early, so they do not advance `next`.
     fn apply(&mut self, event: &Event, position: u64) -> Result<Applied, NotApplied> {
         if self.has_applied(event, position) {
             return Ok(Applied::Nothing);
@@ -274,7 +279,7 @@ impl InForceV1 {
                 Applied::Terms
             }
             GovernanceChange::KeyVoided(epoch) => {
-                // The event names the epoch, so a key whose activation was missed still counts.
+                // Take the epoch from the event, because this process may have missed the key's activation.
                 self.last_key_epoch = self.last_key_epoch.max(epoch);
                 self.quorum_key = None;
                 Applied::Terms
@@ -288,9 +293,12 @@ impl InForceV1 {
         Ok(applied)
     }
 
+    /// Raises the autonomy epoch for the act of the root at `position`. A recovery also lowers the positions of the
+    /// admissions.
     fn after_root_act(&mut self, recovery: Option<&RecoveryV1>, position: u64) {
         if recovery.is_some() {
-            // The new history uses the positions of the lost leaves again.
+            // The new history uses the positions of the lost leaves again. An admission that kept the position of a
+            // lost leaf would make `has_applied` ignore new leaves about its subject.
             self.admitted.values_mut().for_each(|it| it.position = it.position.min(position));
         }
         match recovery {
@@ -304,7 +312,8 @@ impl InForceV1 {
         }
     }
 
-    /// Sets the published epoch, and adds one for each act of the root after it.
+    /// Sets the autonomy epoch to `epoch`, which the leaf at `position` has published, plus one for each act of the
+    /// root that was applied at a later position.
     fn set_published_epoch(&mut self, epoch: AutonomyEpoch, position: u64) {
         self.acts_since.retain(|act| *act > position);
         let later_acts = self.acts_since.iter();
@@ -321,9 +330,9 @@ impl InForceV1 {
             return Err(NotApplied::OtherPins);
         }
         if roster.nodes == self.roster.nodes && roster.builds == self.roster.builds {
-            // The nodes are the same, so the verifiers have changed, perhaps to the same four. They
-            // need a new key in any case. The old key therefore ends here, even if someone
-            // withholds the event that voided it.
+            // Neither the nodes nor the builds differ, so this roster comes from a change of the verifiers. Such a
+            // change needs a new quorum key, even if it seats the same four verifiers again. The old key therefore ends
+            // here, even if someone withholds the event that voided it.
             self.quorum_key = None;
         }
         self.replace_roster(roster);
@@ -378,8 +387,8 @@ impl InForceV1 {
     }
 }
 
-/// What the next act of the offline root must follow: the root's key, and the state after its last
-/// act.
+/// What the next act of the offline root is checked against: the root's key, and the kernel, counters and epochs that
+/// the act must continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RootInForce {
     /// The organism and its epoch.
@@ -408,11 +417,13 @@ impl RootInForce {
         }
     }
 
-    /// The state that a recovery follows. It counts the acts that the kept journal lacks, unless
-    /// they are known already, and puts all numbers at the recovery's last one.
+    /// Returns the state against which the act with this recovery is checked.
+    ///
+    /// First applies the earlier acts that the recovery lists, except those that are applied already. Then sets the
+    /// organism epoch, the number of acts and the roster epoch to the recovery's `last_number`.
     ///
     /// # Errors
-    /// [`NotApplied`] if an act is missing, or if a number here is higher.
+    /// [`NotApplied`] if an earlier act is missing or invalid, or if one of those three numbers is above `last_number`.
     pub fn before(&self, recovery: &RecoveryV1) -> Result<RootInForce, NotApplied> {
         let mut root = *self;
         for envelope in &recovery.earlier_acts {
@@ -424,7 +435,8 @@ impl RootInForce {
             if *signed.key() != root.key {
                 return Err(NotApplied::NotByTheRoot);
             }
-            // The acts that an earlier recovery names are known by now.
+            // If this act is itself a recovery, the acts that it lists came earlier in this loop or were applied
+            // before.
             root = root.follow(act, envelope)?;
         }
         let last = recovery.last_number;
@@ -441,8 +453,8 @@ impl RootInForce {
         })
     }
 
-    /// Checks the next act, and returns the state after it. The roster may have changed before the
-    /// act, so the act itself tells which one it replaced.
+    /// Checks the next act, and returns the state after it. Other events may have changed the roster since the previous
+    /// act. So the epoch of the replaced roster is derived from the act itself, unless the act is a recovery.
     fn follow(mut self, act: &RootActV1, envelope: &Envelope) -> Result<RootInForce, NotApplied> {
         if act.recovery_optional.is_none() {
             let replaced = act.roster.roster_epoch.0.saturating_sub(1);
@@ -472,6 +484,7 @@ impl RootInForce {
     /// The state of the root after an act that was checked.
     #[must_use]
     pub fn after(&self, act: &RootActV1) -> RootInForce {
+        // An act that only adds builds or repositories keeps the organism epoch. Every other act raises it by one.
         let raised_by = u64::from(!act.only_adds_pins());
         let recovery = act.recovery_optional.as_ref();
         let epoch = recovery.map_or(self.scope.organism_epoch, |it| it.last_number);

@@ -1,7 +1,9 @@
-//! All limits of the journal, in one table.
+//! All limits of the journal, and the feature levels at which its rules change.
 //!
 //! Times are milliseconds of state time, the journal's own clock. Sizes are bytes. A constitution
 //! may only lower these limits.
+//!
+//! The comment of a constant that ends in `_MAX` says what is counted, and the constant is the most that is allowed.
 
 /// Characters of a name.
 pub const NAME_LEN_MAX: usize = 64;
@@ -19,7 +21,8 @@ pub const COMMAND_EXPIRY_AHEAD_MS_MAX: u64 = 24 * HOUR_MS;
 pub const INTENT_TTL_MS_MAX: u64 = 30 * 24 * HOUR_MS;
 /// Lifetime of a sentinel verdict.
 pub const VERDICT_TTL_MS_MAX: u64 = 10 * MINUTE_MS;
-/// The longest time for which a ballot waits for a verifier's evaluators. The verdict must outlast it.
+/// The longest time for which a ballot waits for a verifier's evaluators. The sentinel's verdict must stay valid for
+/// longer.
 pub const EVALUATION_MS_MAX: u64 = 5 * MINUTE_MS;
 /// Lifetime of an issued capability.
 pub const CAPABILITY_TTL_MS: u64 = 10 * MINUTE_MS;
@@ -29,9 +32,10 @@ pub const PREPARE_TTL_MS: u64 = 2 * MINUTE_MS;
 pub const CHALLENGE_TTL_MS: u64 = HOUR_MS;
 /// Open challenges to one person about one intent. From [`APPROVAL_LEVEL`] on there is only one.
 pub const CHALLENGES_PER_INTENT_MAX: usize = 16;
-/// Approvals that the journal records for one intent. It records as many declines.
+/// Approvals that the journal records for one intent. Declines have the same limit.
 pub const APPROVALS_PER_INTENT_MAX: usize = 16;
-// A replay admits all recorded approvals of a decision as one command, which has the other limit.
+// A replay checks all recorded approvals of a decision as one command, and a command may carry at most
+// `CHALLENGES_PER_INTENT_MAX` approvals.
 const _: () = assert!(APPROVALS_PER_INTENT_MAX <= CHALLENGES_PER_INTENT_MAX);
 /// Enrolled keys of persons, including revoked ones.
 pub const HUMAN_KEYS_MAX: usize = 4_096;
@@ -56,8 +60,8 @@ pub const EFFECT_DEADLINE_MS_MAX: u64 = 24 * HOUR_MS;
 /// How long a planned change of the quorum's key waits for open ballots.
 pub const KEY_ROTATION_WAIT_MS: u64 = 10 * MINUTE_MS;
 
-/// From this feature level on, test pulses prove the stop path. Without a recent proof nothing
-/// positive happens.
+/// From this feature level on, test pulses prove the stop path. Without a recent proof, the journal
+/// permits nothing.
 pub const PROOF_LEVEL: u64 = 5;
 /// From this feature level on, the journal counts the verifiers' boots. A verifier signs only after
 /// the journal has counted its current boot.
@@ -68,18 +72,18 @@ pub const APPROVAL_LEVEL: u64 = 7;
 /// From this feature level on, the journal keeps missions.
 pub const MISSION_LEVEL: u64 = 8;
 /// From this feature level on, persons admit parties, add repositories, and renew and restore
-/// grants. They can decide a landing that no grant reaches, and a RED can name a repository.
+/// grants. They can decide a landing that no grant covers, and a RED can name a repository.
 pub const ADMISSION_LEVEL: u64 = 9;
 /// From this feature level on, a constitution names checks, the journal records their requests and
 /// results, and a mission proves what it delivers.
 pub const CHECK_LEVEL: u64 = 9;
-/// From this feature level on, a stop covers every place and party of an act, a rollback voids releases, and the journal
-/// keeps heads of protected refs only.
+/// From this feature level on, a stop covers all work that involves a repository or party in its scope, a rollback
+/// voids releases, and the journal keeps heads of protected refs only.
 pub const SCOPE_LEVEL: u64 = 10;
 /// From this feature level on, the roster can list the builds of gates, effectors, runners and brains.
 pub const SERVICE_BUILDS_LEVEL: u64 = 10;
-/// From this feature level on, a landing request knows its parent, removed and undone work counts as refused, and an
-/// approval outlasts an outage.
+/// From this feature level on, a landing request records the request that it builds on (its parent). Work that was
+/// removed or rolled back counts as refused, and an approval stays valid through an outage.
 pub const TEAM_LEVEL: u64 = 11;
 /// From this feature level on, the root replaces lost verifiers, sentinel and actuator with their TLS keys.
 pub const REPLACEMENT_LEVEL: u64 = 11;
@@ -100,7 +104,7 @@ pub const CHECKS_MAX: usize = 256;
 pub const CHECKS_PER_REPOSITORY_MAX: usize = 12;
 /// Refs, runners or defining paths of one check.
 pub const CHECK_LISTED_MAX: usize = 64;
-/// Hosts of a check's command, hosts of its setup, or refused hosts in its result.
+/// Hosts in each of these lists: those of a check's command, those of its setup, and the refused hosts in its result.
 pub const CHECK_HOSTS_MAX: usize = 16;
 /// Time limit of a check, in seconds.
 pub const CHECK_SECONDS_MAX: u64 = 6 * 60 * 60;
@@ -108,18 +112,18 @@ pub const CHECK_SECONDS_MAX: u64 = 6 * 60 * 60;
 pub const CHECK_TTL_MS: u64 = DAY_MS;
 /// Requests of one subject that wait for a result.
 pub const CHECKS_OPEN_PER_SUBJECT_MAX: usize = 16;
-/// Requests and results that the journal keeps for one subject. A new request replaces the oldest
-/// one that needs no runner.
+/// Requests and results that the journal keeps for one subject. At the limit, a new request replaces the
+/// oldest request that is not waiting for a runner.
 pub const CHECKS_KEPT_PER_SUBJECT_MAX: usize = 64;
 /// Bytes of a runner's receipt in the journal.
 pub const CHECK_RECEIPT_BYTES_MAX: usize = 4_096;
 /// Further bytes of that receipt from feature level 11 on, for its list of weakened tests.
 pub const CHECK_NOTES_BYTES_MAX: usize = 6_144;
-/// Tries that persons can give a check.
+/// Tries that persons can allow a check: how often it may run on the same git tree.
 pub const CHECK_TRIES_MAX: u8 = 5;
-/// Trees whose tries the journal remembers. It forgets the one with the oldest try first.
+/// Git trees for which the journal remembers a check's tries. It forgets the tree with the oldest try first.
 pub const TRIED_TREES_MAX: usize = 1_024;
-/// Bytes that each block of the repository adds to such a receipt.
+/// Bytes that each block of the repository may add to a runner's receipt.
 pub const BLOCK_SCOPE_BYTES_MAX: usize = 128;
 /// Bytes of all blocks of a constitution.
 pub const BLOCKS_BYTES_MAX: usize = 64 * 1_024;
@@ -140,7 +144,7 @@ pub const CLOCK_UNFIT_AFTER_MS: u64 = 10_000;
 
 /// Live intents of one subject. An intent is live until it is committed, aborted or expired.
 pub const INTENTS_OPEN_PER_SUBJECT_MAX: usize = 1_024;
-/// Intents in the state of the organism: the live ones, and those that have finished in the last 24 hours.
+/// Intents that the journal's state holds in total: the live ones, and those that have finished in the last 24 hours.
 pub const INTENTS_OPEN_MAX: usize = 65_536;
 /// Remembered first outcomes of client commands, for each subject.
 pub const IDEMPOTENCY_PER_SUBJECT_MAX: usize = 65_536;
@@ -169,7 +173,7 @@ pub const VOTERS_MAX: usize = 7;
 pub const SUBJECTS_MAX: usize = 4_096;
 /// Resources whose head the journal keeps.
 pub const RESOURCES_MAX: usize = 65_536;
-/// How long a finished transaction stays in live state. During this time a later RED can undo its
+/// How long the journal's state keeps a finished transaction. During this time a later RED can undo its
 /// effect by the plan that the intent binds. Afterwards a RED about it stops everything.
 pub const COMPENSATION_WINDOW_MS: u64 = 24 * HOUR_MS;
 /// Grants of an organism.
@@ -179,8 +183,8 @@ pub const GRANTS_MAX: usize = 4_096;
 pub const MISSIONS_LIVE_MAX: usize = 256;
 /// Missions of one proposer that persons have not confirmed yet.
 pub const MISSION_DRAFTS_PER_SUBJECT_MAX: usize = 16;
-/// Events of one mission. After that its agent can only end it, so that persons can still read all of
-/// its events.
+/// Events of one mission. At the limit, the agent can do nothing but end the mission. This keeps the mission short
+/// enough for persons to read all of its events.
 pub const MISSION_EVENTS_MAX: u64 = 16_384;
 /// Steps of one mission.
 pub const MISSION_STEPS_MAX: usize = 128;
@@ -196,17 +200,17 @@ pub const MISSION_BYTES_MAX: usize = 64 * 1_024;
 pub const RUN_LEVEL: u64 = 9;
 /// Workers, reviewers or members of a panel in one step.
 pub const RUN_PARTIES_MAX: usize = 8;
-/// Runs at one position before a founder is called.
+/// Runs that a mission may attempt at one position before it calls a founder.
 pub const RUN_ATTEMPTS_MAX: u64 = 32;
-/// Failures of one worker in a row after which a fallback takes over.
+/// Consecutive failures of one worker after which a fallback worker takes over.
 pub const RUN_FAILURES_MAX: u64 = 2;
 /// Earlier reports and findings in a packet.
 pub const RUN_FINDINGS_MAX: usize = 12;
-/// What each phase of a run or panel may take besides its programs, in seconds.
+/// Extra time for each phase of a run or panel, beyond the time limits of its programs, in seconds.
 pub const RUN_GRACE_SECONDS: u64 = 10 * 60;
 /// How long an approved commit waits for its landing, in seconds.
 pub const RUN_MERGE_WAIT_SECONDS: u64 = 4 * 24 * 60 * 60;
-/// The end of a running program's log that the leader keeps, in bytes.
+/// Bytes that the leader keeps from the end of a running program's log.
 pub const RUN_LIVE_LOG_BYTES_MAX: usize = 16 * 1_024;
 
 /// Leaves between two StateRoot leaves.
@@ -248,9 +252,9 @@ pub const CALL_LEVEL: u64 = 9;
 pub const CALL_PARAMETERS_MAX: usize = 32;
 /// Most bytes of all input files of one call.
 pub const CALL_INPUT_BYTES_MAX: u64 = 64 << 20;
-/// Longest time for which the journal refuses the repeat of a done call.
+/// Longest time for which the journal refuses to repeat a call that has succeeded.
 pub const CALL_MEMORY_SECONDS_MAX: u64 = 366 * 24 * 60 * 60;
-/// Most calls whose repeats the journal refuses at one time.
+/// Most calls that the journal remembers at one time in order to refuse their repeats.
 pub const CALLS_REMEMBERED_MAX: usize = 65_536;
 /// Most moved refs in the report of a gate.
 pub const MOVED_REFS_MAX: usize = 32;
@@ -260,21 +264,22 @@ pub const MOVED_REFS_MAX: usize = 32;
 pub const EVIDENCE_LEVEL: u64 = 9;
 /// From this feature level on, the kernel can require the evidence rule.
 pub const FOUNDED_RULE_LEVEL: u64 = 10;
-/// Most cases that lower the bound of an error rate.
+/// Most cases that are used to compute the bound of an error rate. Further cases do not lower the bound.
 pub const CASES_MAX: u64 = 10_000_000;
-/// How many of an agent's latest actions decide about its demotion, or twice the cases of the spec if that is more.
+/// How many of an agent's latest actions are examined for a demotion. If twice the evidence rule's `cases_min` is more,
+/// that number applies.
 pub const RECENT_ACTIONS: u64 = 200;
-/// Each duration of an evidence rule, in seconds.
+/// Longest duration that an evidence rule can state, in seconds.
 pub const EVIDENCE_SECONDS_MAX: u64 = 28 * 24 * 60 * 60;
-/// Cohorts with a measurement or a request that has not expired.
+/// Cohorts (groups of cases that are measured together) with an unexpired measurement, or an unexpired request for one.
 pub const MEASUREMENTS_MAX: usize = 1_024;
-/// Actions times sets of resources in one cohort.
+/// Parts of one cohort: the number of its action classes, multiplied by the number of its sets of resources.
 pub const COHORT_PARTS_MAX: usize = 16;
-/// Sealed verdicts of one reviewer that are not shown yet.
+/// Sealed verdicts of one reviewer that it has not revealed yet.
 pub const SEALS_PER_REVIEWER_MAX: usize = 256;
-/// How long a verdict can be shown after its intent has expired.
+/// How long a reviewer can still reveal a sealed verdict after its intent has expired.
 pub const SEAL_TTL_MS: u64 = 7 * DAY_MS;
-/// Releases in an evidence rule. The journal keeps the latest candidate of as many.
+/// Releases in an evidence rule. The journal also keeps the latest candidate for at most this many releases.
 pub const RELEASES_MAX: usize = 8;
 /// Gates or files of one release.
 pub const RELEASE_LISTED_MAX: usize = 64;
@@ -286,9 +291,10 @@ pub const RELEASE_BYTES_MAX: u64 = 8 << 30;
 pub const RELEASE_BUILD_LEVEL: u64 = 10;
 /// Threats of one release.
 pub const THREATS_MAX: usize = 12;
-/// Builds whose missions have not opened.
+/// Builds of releases that the journal keeps while their missions are not open yet.
 pub const RELEASE_BUILDS_MAX: usize = 32;
-/// How long the journal keeps such a build. The effector keeps its files as long.
+/// How long the journal keeps the build of a release whose mission is not open yet. The effector keeps the build's
+/// files for the same time.
 pub const RELEASE_BUILD_TTL_MS: u64 = 7 * DAY_MS;
 
 /// The feature level of landing requests, and of approvals of changes.
@@ -305,11 +311,11 @@ pub const FORGE_ACCOUNTS_MAX: usize = 256;
 pub const FORGE_APPROVALS_MAX: u32 = 10;
 /// Intents of one landing request.
 pub const REQUEST_INTENTS_MAX: u32 = 64;
-/// How often a landing request begins again after a push that has died. Each COMMIT counts against the agent's budget.
+/// How often a landing request begins again after a failed push. Each COMMIT counts against the agent's budget.
 pub const REQUEST_PUSH_RETRIES_MAX: u32 = 3;
 /// Reasons and comments with which one party ends a landing request.
 pub const REQUEST_REMARKS_MAX: usize = 32;
-/// Entries of one ref that are built on top of each other.
+/// Entries in the queue of one ref that are built ahead, each on top of the previous one.
 pub const QUEUE_AHEAD_MAX: usize = 16;
 /// Changed lines that one landing can list.
 pub const CHANGED_LINES_MAX: usize = 8_192;
@@ -317,7 +323,7 @@ pub const CHANGED_LINES_MAX: usize = 8_192;
 pub const CHANGED_FILES_MAX: usize = 2_048;
 /// Changed files of a landing request. Not even persons can land more at once.
 pub const LANDING_FILES_MAX: u64 = 100_000;
-/// Changed folders that a verifier compares, with the top one.
+/// Changed folders that a verifier compares, including the top folder.
 pub const COMPARED_FOLDERS_MAX: u64 = 16_384;
 /// Levels of folders that a verifier compares.
 pub const COMPARED_DEPTH_MAX: usize = 128;
@@ -337,5 +343,6 @@ pub const VERDICT_TRIES_MAX: u64 = 5;
 /// How often a required worker tries to prove that it is ready, after one confirmation.
 pub const READY_TRIES_MAX: u64 = 5;
 
-/// The feature level from which a mission without success also waits for its cleanup, and a note voids no answer.
+/// The feature level from which a mission that ends without success also waits for its cleanup, and a note on a mission
+/// does not void a person's answer.
 pub const CLOSING_LEVEL: u64 = 10;

@@ -6,10 +6,13 @@
 //!   intent that it is about, if any ┴─▶ mandate() ─▶ scopes to freeze · verbs · rollback plan of the intent
 //! ```
 //!
-//! The journal and the actuator call the same function and require equal results. If
-//! something in the RED is unknown, unreadable or not bound in the intent, the mandate freezes
-//! everything. A reader that does not understand a RED must never stop less than the sentinel asked
-//! for. The verbs are a closed set of negative ones, so a mandate cannot permit anything.
+//! The *verbs* are what the stop may do, such as revoke or roll back. They are a fixed set, and each only takes
+//! something away, so a mandate cannot permit anything. An intent *binds* a rollback plan: the plan is fixed as a part
+//! of the intent, and a RED can ask for no other.
+//!
+//! The journal and the actuator call the same function and require equal results. If something in the RED is unknown or
+//! unreadable, or if the RED asks for a plan that the intent does not bind, the mandate freezes everything. A reader
+//! that does not understand a RED must never stop less than the sentinel asked for.
 
 use std::fmt;
 
@@ -110,12 +113,16 @@ impl Mandate {
         }
     }
 
-    /// The mandate that a journal of this feature level latches. Earlier builds do not know the
-    /// scope of a repository, so they stop everything.
+    /// Returns the mandate that a journal of this feature level latches. Builds below `ADMISSION_LEVEL` cannot read a
+    /// scope that names a repository. So below that level, a mandate with such a scope stops everything.
     #[must_use]
     pub fn at_level(self, feature_level: u64) -> Mandate {
-        let is_later = |scope: &RedScope| matches!(scope, RedScope::Repository(_));
-        if feature_level < ADMISSION_LEVEL && self.scopes.iter().any(is_later) { Mandate::everything() } else { self }
+        let is_repository = |scope: &RedScope| matches!(scope, RedScope::Repository(_));
+        if feature_level < ADMISSION_LEVEL && self.scopes.iter().any(is_repository) {
+            Mandate::everything()
+        } else {
+            self
+        }
     }
 
     /// Digest of the whole mandate.
@@ -142,6 +149,7 @@ impl Mandate {
         let is_intent = |scope: &RedScope| matches!(scope, RedScope::Intent(_));
         let names_intent = self.scopes.iter().any(is_intent);
         let scopes = self.scopes.iter().filter(|it| !names_intent || is_intent(it));
+        // At `ADMISSION_LEVEL`, the reach of a release's promotion does not include its source repository yet.
         self.verbs.contains(&NegativeVerb::Rollback) && Reach::of_intent_at(intent, ADMISSION_LEVEL).meets(scopes)
     }
 
@@ -165,7 +173,8 @@ pub fn mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -> Man
     readable_mandate(verdict, source).unwrap_or_else(Mandate::everything)
 }
 
-/// `None` if anything is unknown or not bound.
+/// Computes the mandate that the verdict asks for. Returns `None` if a part of the verdict is unreadable or unknown, or
+/// if the verdict refers to an intent or a rollback plan that does not match `source`.
 fn readable_mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -> Option<Mandate> {
     let verdict = RedVerdictV1::from_canonical(&verdict.0).ok()?;
     let scope = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value)?;

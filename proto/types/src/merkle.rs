@@ -47,10 +47,10 @@ pub enum ProofError {
         /// Hashes that the shape of the tree requires.
         expected: usize,
     },
-    /// The hashes lead to another root than the given one, or the given newer one.
+    /// The hashes do not lead to the given root. In a consistency proof, this means the root of the newer tree.
     #[error("the proof leads to another root")]
     RootMismatch,
-    /// The hashes lead to another root than the given older one.
+    /// The hashes do not lead to the given root of the older tree.
     #[error("the proof leads to another root of the older tree")]
     OldRootMismatch,
 }
@@ -115,9 +115,9 @@ pub fn verify_consistency(
     }
     // Both roots are computed from one start: the largest complete subtree that ends where the
     // older tree ends. If that subtree is the whole older tree, the proof omits it.
-    let skip = old_size.trailing_zeros();
+    let start_height = old_size.trailing_zeros();
     let shape = Shape::of(old_size - 1, new_size - 1);
-    let inner = shape.inner - skip as usize;
+    let inner = shape.inner - start_height as usize;
     let (start, hashes) = match proof.split_first() {
         _ if old_size.is_power_of_two() => (*old_root, proof),
         Some((first, rest)) => (*first, rest),
@@ -126,8 +126,9 @@ pub fn verify_consistency(
             return Err(ProofError::WrongLength { hashes: 0, expected });
         }
     };
-    expect_length(proof, proof.len() - hashes.len() + inner + shape.border)?;
-    let path = (old_size - 1) >> skip;
+    let start_hashes = proof.len() - hashes.len();
+    expect_length(proof, start_hashes + inner + shape.border)?;
+    let path = (old_size - 1) >> start_height;
     let (inner, border) = hashes.split_at(inner);
     if climb_border(climb_left(start, inner, path), border) != *old_root {
         return Err(ProofError::OldRootMismatch);
@@ -156,16 +157,18 @@ fn verify_trivial(
     Ok(())
 }
 
-/// The shape of a path. Its first `inner` steps are below the point where it meets the path of the
-/// tree's last leaf. The remaining `border` steps go along the right edge, where only left siblings
-/// exist.
+/// The shape of the path from a leaf up to the root. Its first `inner` steps are below the point where it meets the
+/// path of the tree's last leaf. The remaining `border` steps go along the right edge, where only left siblings exist.
 struct Shape {
     inner: usize,
     border: usize,
 }
 
 impl Shape {
+    /// The shape for the leaf at `index`, in a tree whose last leaf has the index `last`.
     fn of(index: u64, last: u64) -> Shape {
+        // The two paths meet just above the highest bit in which the indexes differ. Above that point, each set bit of
+        // `index` is a level with a left sibling.
         let inner = u64::BITS - (index ^ last).leading_zeros();
         let above = index.checked_shr(inner).unwrap_or(0);
         Shape { inner: inner as usize, border: above.count_ones() as usize }
@@ -184,7 +187,7 @@ fn expect_length(proof: &[Digest], expected: usize) -> Result<(), ProofError> {
 }
 
 /// Hashes from `start` upwards with one sibling per level, and returns the top hash. Each bit of
-/// `path` says on which side the sibling is, lowest bit first.
+/// `path` belongs to one level, lowest bit first. A set bit means that the sibling is on the left.
 fn climb(start: Digest, siblings: &[Digest], path: u64) -> Digest {
     siblings.iter().enumerate().fold(start, |node, (level, sibling)| {
         if bit(path, level) { node_hash(sibling, &node) } else { node_hash(&node, sibling) }

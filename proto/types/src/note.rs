@@ -1,9 +1,11 @@
 //! C2SP signed notes (c2sp.org/signed-note, c2sp.org/tlog-cosignature).
 //!
-//! A note is a text, a blank line and signature lines. Verifier keys (vkeys) say who may sign and
-//! with which algorithm. This module supports two algorithms: `0x01` is a log's Ed25519 signature
-//! over the text, and `0x04` is a cosignature with a time (`cosignature/v1`). Signature lines of
-//! other algorithms or unknown keys are kept and ignored.
+//! A note is a text, a blank line and signature lines. A signed head of the journal is a note whose text is a
+//! checkpoint.
+//! *Verifier keys* (vkeys) are C2SP's term for the public keys that check the signature lines. They say who may sign
+//! and with which algorithm. This module supports two algorithms: `0x01` is a log's Ed25519 signature over the text,
+//! and `0x04` is a cosignature with a time (`cosignature/v1`). Signature lines of other algorithms or unknown keys are
+//! kept and ignored.
 //!
 //! This module does not know which keys are trusted: [`crate::policy`] does. It accepts a note only
 //! if the note is spelled exactly as this module writes it.
@@ -93,7 +95,8 @@ impl SignatureLine {
         Ok(SignatureLine { name, key_id, signature })
     }
 
-    /// Whether an external key has failed to sign this line. Such a line never verifies.
+    /// Whether the line has only a placeholder for its signature, because an external key, such as a hardware token,
+    /// failed to sign. Such a line never verifies.
     pub fn lacks_signature(&self) -> bool {
         self.signature.ends_with(&NO_SIGNATURE.0)
     }

@@ -1,7 +1,8 @@
 //! Matches paths with `*`, `**` and `?`. A proposer chooses the paths, so the matching time is limited to pattern
 //! length times path length.
 //!
-//! The pattern is read as a nondeterministic automaton: for each byte of the path, it tracks all parts that may match.
+//! A pattern is a sequence of *parts*, each a wildcard or a literal byte. Matching runs it as a nondeterministic
+//! automaton: it reads the path byte by byte, and tracks the *active* parts, which may match the next byte.
 
 /// An invalid pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,8 +30,8 @@ enum Part {
     Byte(u8),
 }
 
-/// For each part of a pattern, whether it may match the next byte. The last element is true if the whole pattern has
-/// matched.
+/// For each part of a pattern, whether it may match the next byte. One more element at the end is true if the whole
+/// pattern matches the bytes read so far.
 type ActiveParts = Vec<bool>;
 
 impl Pattern {
@@ -66,15 +67,17 @@ impl Pattern {
         self.after(path).last() == Some(&true)
     }
 
-    /// Whether each path that matches below folder `one` also matches below folder `other`. May return false although
-    /// it is true.
+    /// Whether every relative path that matches when appended to `one` also matches when appended to `other`. Both are
+    /// folders, written as prefixes such as `src/`. The test is cautious: `true` is certain, but `false` may be wrong.
     pub fn is_narrower_in(&self, one: &str, other: &str) -> bool {
-        let one = self.after(one);
-        let other = self.after(other);
-        one.iter().zip(&other).all(|(one, other)| !one || *other)
+        let after_one = self.after(one);
+        let after_other = self.after(other);
+        // Every part that is active after `one` must also be active after `other`.
+        after_one.iter().zip(&after_other).all(|(one, other)| !one || *other)
     }
 
-    /// Whether every path below `folder` matches. May return false although it is true.
+    /// Whether every path below `folder` matches. The test is cautious: it returns `true` only if the pattern ends in
+    /// `**`, and that part is active after `folder`. So `false` may be wrong.
     pub fn matches_all_in(&self, folder: &str) -> bool {
         let last = self.parts.len() - 1;
         self.parts[last] == Part::Anything && self.after(folder)[last]
@@ -99,17 +102,17 @@ impl Pattern {
 
     /// Updates the active parts after one more byte.
     fn advance(&self, active: &mut ActiveParts, byte: u8) {
-        let slash = byte == b'/';
-        // Whether the previous part has matched.
+        let is_slash = byte == b'/';
+        // Whether the parts before the current one match the path up to and including this byte.
         let mut is_reached = false;
         for (part, is_active) in self.parts.iter().zip(active.iter_mut()) {
             // Whether the part may match more bytes, and whether it may end with this one.
             let (may_continue, may_end) = match part {
-                Part::Folders => (true, slash),
+                Part::Folders => (true, is_slash),
                 Part::Anything => (true, true),
-                Part::Name => (!slash, !slash),
-                Part::One => (false, !slash),
-                Part::Byte(own) => (false, *own == byte),
+                Part::Name => (!is_slash, !is_slash),
+                Part::One => (false, !is_slash),
+                Part::Byte(expected) => (false, *expected == byte),
             };
             let was_active = *is_active;
             *is_active = is_reached || (was_active && may_continue);

@@ -41,12 +41,12 @@ pub enum NotPinned {
     },
 }
 
-/// The builds digest with which a development organism allows any build.
+/// The special digest that the roster of a development organism pins in place of a list of builds, to allow any build.
 pub fn any_build() -> Digest {
     Digest::of(b"development: any build")
 }
 
-/// The policy digest with which a development organism allows any policy.
+/// The special digest that the roster of a development organism pins in place of a policy, to allow any policy.
 pub fn any_policy() -> Digest {
     Digest::of(b"development: any policy")
 }
@@ -55,7 +55,7 @@ impl ReportedPins {
     /// Compares the process with the roster's pins. Only a development organism may allow any build
     /// or policy.
     pub fn check(&self, party: &PinnedParty, kind: OrganismKind) -> Result<(), NotPinned> {
-        let allows_any = |pinned, any| kind == OrganismKind::Development && pinned == any;
+        let allows_any = |pinned, wildcard| kind == OrganismKind::Development && pinned == wildcard;
         let is_listed = party.builds_digest == self.builds || party.added_builds.contains(&self.builds);
         if !is_listed && !allows_any(party.builds_digest, any_build()) {
             return Err(NotPinned::Builds { pinned: party.latest_builds(), given: self.builds });

@@ -7,12 +7,12 @@
 //!                      └── cfg(any(test, madsim)): true while a guard of `plant()` lives
 //! ```
 //!
-//! [`planted_bugs!`](crate::planted_bugs) declares the closed list of one crate. The compiler
-//! evaluates both conditions in the declaring crate, so no feature and no dependency can switch off
-//! a check in a released binary. The workspace's structure tests also search the built binaries for
+//! [`planted_bugs!`](crate::planted_bugs) declares all bugs that can be planted in one crate. The compiler evaluates
+//! `cfg(test)` and `cfg(madsim)`, the simulator's flag, in the declaring crate. So no feature and no dependency can
+//! switch off a check in a released binary. The workspace's structure tests also search the built binaries for
 //! [`MARK`].
 
-/// A binary contains this text exactly if it can have bugs planted.
+/// A binary contains this text if, and only if, bugs can be planted in it.
 pub const MARK: &str = "redlatch: this build can have bugs planted";
 
 /// Declares a crate's planted bugs: `planted_bugs! { /// doc pub enum Bug { /// doc VoteSignature,
@@ -69,6 +69,7 @@ macro_rules! planted_bugs {
                             PLANTED.with(|planted| planted.set(None));
                         }
                     }
+                    // The message of this assertion is what puts `MARK` into the binary.
                     let before = PLANTED.with(|planted| planted.replace(Some(self)));
                     assert!(before.is_none(), "{} beside {before:?}", $crate::planted::MARK);
                     Guard

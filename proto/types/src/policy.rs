@@ -11,9 +11,12 @@
 //! quorum both
 //! ```
 //!
+//! Each node has two keys here: a *log* key that signs a head in the journal's name, and a *cosigner* key. The format
+//! calls every cosigner a `witness`, even if it is a node. A *vkey* is a public key with its name and algorithm.
+//!
 //! A policy without witnesses ends with `quorum nodes`. It is accepted only if the origin starts
-//! with `redlatch-dev/`. A [`RequiredSigners`] says which group must have signed a head: receipts
-//! of negative facts need only the nodes.
+//! with `redlatch-dev/`. A [`RequiredSigners`] says which group must have signed a head: the receipt
+//! of an event that permits nothing, such as a stop, needs only the nodes.
 //!
 //! C2SP policies of any other shape are refused. A policy is also refused if it repeats a key,
 //! because one signer would count twice. The same holds for a threshold of 0, a threshold above the
@@ -59,7 +62,7 @@ pub enum PolicyError {
     /// A group has more than [`POLICY_MEMBERS_MAX`] members.
     #[error("more than {POLICY_MEMBERS_MAX} members")]
     TooManyMembers,
-    /// The log keys do not all have the same name, or that name is no origin of a redlatch journal.
+    /// The log keys do not all have the same name, or that name is not the origin of a redlatch journal.
     #[error("the log keys must all be named by one origin of a redlatch journal")]
     BadOrigin,
     /// A log key's algorithm is not `0x01`, or a witness key's algorithm is not `0x04`.
@@ -102,7 +105,7 @@ pub enum PolicyError {
         /// How many nodes there are.
         members: usize,
     },
-    /// The threshold is so low that one malicious witness is enough for two contradicting heads.
+    /// The threshold is so low that, with one malicious witness, two contradicting heads could both reach it.
     #[error("{threshold} of {members} witnesses do not exclude a fork with one bad witness")]
     WeakWitnesses {
         /// How many witnesses must sign.
@@ -217,7 +220,7 @@ impl Policy {
         self.for_roster(&self.origin, roster)
     }
 
-    /// Like [`Policy::with_roster`], in another history of the journal.
+    /// Like [`Policy::with_roster`], but for `origin`, which may name another history of the journal.
     pub fn for_roster(&self, origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
         Policy::from_roster(origin, roster, self.witnesses.is_some())
     }
@@ -236,7 +239,8 @@ impl Policy {
         Policy::of_roster(origin, &nodes, &witnesses)
     }
 
-    /// Whether the policy's keys are the keys of this roster.
+    /// Whether the policy's keys are the keys of this roster. If the policy has no witnesses, only the nodes' keys are
+    /// compared.
     pub fn has_keys_of(&self, roster: &RosterV1) -> bool {
         let keys = |members: &[Member]| members.iter().map(|it| *it.key.key()).collect();
         let voters: BTreeSet<PublicKey> = roster.voters().map(|it| it.cosigner_key).collect();
@@ -316,6 +320,7 @@ impl Policy {
     }
 }
 
+/// Turns pairs of a label and a cosigner's public key into the members of a group.
 fn named_members<'a>(
     origin: &Origin,
     keys: impl Iterator<Item = (&'a str, PublicKey)>,
@@ -328,6 +333,7 @@ fn named_members<'a>(
     .collect()
 }
 
+/// Returns the origin that all log keys have as their name. Also checks that each has the algorithm of a log key.
 fn common_origin(logs: &[VerifierKey]) -> Result<Origin, PolicyError> {
     let first = logs.first().ok_or(PolicyError::LogPerNode { logs: 0, nodes: 0 })?;
     for log in logs {
@@ -370,6 +376,7 @@ fn check_witnesses(group: &Group) -> Result<(), PolicyError> {
     check_threshold(group)?;
     let threshold = group.threshold;
     let members = group.members.len();
+    // Two quorums have at least `2 * threshold - members` members in common.
     if threshold < WITNESS_THRESHOLD_MIN || 2 * threshold < members + 2 {
         return Err(PolicyError::WeakWitnesses { threshold, members });
     }

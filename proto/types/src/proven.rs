@@ -4,10 +4,10 @@
 //!   receipt + trust policy ──ProvenEvent::of──▶ ProvenEvent ──▶ sentinel, actuator or gate acts on it
 //! ```
 //!
-//! The sentinel and the actuator trust no single node. They act on a latch, a stored attempt or the
-//! end of a stop only if a majority of the roster's nodes has signed for the leaf. For freezes and
-//! negative facts the nodes are enough. Positive markers, resets, and changes of who is trusted
-//! need the policy's whole quorum.
+//! The sentinel and the actuator trust no single node. They act on a latch, a stored attempt at a stop or the end of a
+//! stop only if a majority of the roster's nodes has signed a head that includes the leaf. The nodes are enough for
+//! events that permit nothing, such as a frozen intent or a stop. Positive markers, resets, and changes of who is
+//! trusted need the policy's whole quorum, which includes the witnesses.
 //!
 //! The proof says that the leaf is in the journal. It does not say what came after it.
 
@@ -28,9 +28,11 @@ pub enum NotProven {
     Receipt(#[from] ReceiptError),
 }
 
-/// The group that must sign the head of a receipt that a client asks for. For freezes and stops the
-/// nodes are enough. Everything else, including events that this build cannot read, needs the
-/// policy's quorum. [`ProvenEvent::of`] accepts some of these events from the nodes alone.
+/// Returns who must have signed the head when a client asks for a receipt of `event`. For a frozen intent and for the
+/// events of a stop, the nodes are enough. Every other event needs the policy's quorum. So does `None`, which stands
+/// for an event that this build cannot read.
+///
+/// [`ProvenEvent::of`] is less strict: it needs the quorum only for events that permit something or widen trust.
 pub fn required_signers(event: Option<&Event>) -> RequiredSigners {
     if event.is_some_and(|it| it.is_stop() || matches!(it, Event::Frozen(..))) {
         RequiredSigners::Nodes

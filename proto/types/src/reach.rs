@@ -1,7 +1,11 @@
-//! The reach of an act: its places and its parties. A RED stops an act if its scope names one of them.
+//! Decides whether the scope of a RED covers a piece of work.
 //!
-//! This module has the part that an intent itself shows, so the sentinel, the actuator and the gates need no journal.
-//! The journal's module `scope` adds what only its state knows.
+//! An *act* here is any work that a RED can stop, such as a step of an intent or a check. Its *reach* is everything
+//! that it involves: its intent, action classes, missions, realms and parties. A RED stops the act if the RED's scope
+//! names one of them.
+//!
+//! This module computes the part of the reach that can be read from the intent itself. So the sentinel, the actuator
+//! and the gates can use it without the journal's state. The journal's module `scope` adds what only that state knows.
 
 use crate::ids::{MissionId, Name, SubjectId};
 use crate::limits::{LATEST_LEVEL, SCOPE_LEVEL};
@@ -18,10 +22,11 @@ pub struct Reach<'a> {
     pub missions: Vec<MissionId>,
     /// The repositories and realms that it changes or reads.
     pub realms: Vec<Name>,
-    /// The subjects that do it, or on whose word it rests.
+    /// The subjects that perform the act, or on whose statements it relies.
     pub parties: Vec<SubjectId>,
-    /// Runners and reviewers on whose results it may rest. They count until their stop is complete. The stop has then
-    /// voided the intent, and a later intent cannot use their results.
+    /// Runners and reviewers on whose results the act may rely. A RED on one of them covers the act only until that
+    /// stop is complete: see `while_pending`. By then the stop has voided the intent, and a later intent cannot use
+    /// their results.
     pub listed: Vec<SubjectId>,
 }
 
@@ -74,7 +79,7 @@ impl<'a> Reach<'a> {
         Reach::of_landing_work(&subject.scopes, &subject.subject_id)
     }
 
-    /// Adds the places and parties of another act that this one serves.
+    /// Adds the reach of another act that this act serves, except for the other act's intent.
     pub fn add(&mut self, other: Reach<'_>) {
         self.classes.extend(other.classes);
         self.missions.extend(other.missions);
@@ -83,7 +88,8 @@ impl<'a> Reach<'a> {
         self.listed.extend(other.listed);
     }
 
-    /// The reach while a stop is not complete: the listed subjects count as parties.
+    /// Returns the reach to test against a stop that is not complete yet. In it, the subjects in `listed` are parties
+    /// too.
     #[must_use]
     pub fn while_pending(mut self) -> Reach<'a> {
         self.parties.append(&mut self.listed);

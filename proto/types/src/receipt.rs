@@ -2,8 +2,8 @@
 //! policy but no network.
 //!
 //! A receipt is a C2SP `tlog-proof`. Its `extra` line has the leaf: the canonical bytes of the
-//! event, in base64. The format says that extra data is not authenticated. Here it is, because the
-//! inclusion proof starts from the leaf's hash.
+//! event, in base64. The format says that extra data is not authenticated. In a receipt it is authenticated, because
+//! the inclusion proof starts from the leaf's hash.
 //!
 //! ```text
 //! c2sp.org/tlog-proof@v1

@@ -1,4 +1,4 @@
-//! The replies to commands.
+//! The journal's replies to commands: the outcome of an accepted command, or the reason for a refusal.
 
 use minicbor::{Decode, Encode};
 
@@ -16,22 +16,22 @@ pub enum Accepted {
     /// The organism started.
     #[n(1)]
     Bootstrapped,
-    /// State time has this value.
+    /// The tick with this number has moved state time to this value.
     #[n(2)]
     Ticked(#[n(0)] TickNumber, #[n(1)] u64),
-    /// The quorum has this key epoch.
+    /// The quorum's key of this epoch is active.
     #[n(3)]
     QuorumKeyActivated(#[n(0)] KeyEpoch),
-    /// The intent has this digest.
+    /// The intent is frozen, and has this digest.
     #[n(4)]
     Frozen(#[n(0)] IntentDigest),
-    /// The capability has this id.
+    /// The intent is decided, and its capability has this id.
     #[n(5)]
     Authorized(#[n(0)] CapabilityId),
-    /// The transaction has this id.
+    /// The transaction is prepared, and has this id.
     #[n(6)]
     Prepared(#[n(0)] TransactionId),
-    /// The marker has this number.
+    /// The transaction is committed, and its marker has this number.
     #[n(7)]
     Committed(#[n(0)] MarkerNumber),
     /// The transaction has ended.
@@ -46,11 +46,11 @@ pub enum Accepted {
     /// The outcome is recorded.
     #[n(11)]
     EffectReported(#[n(0)] OutcomeKind),
-    /// The latches' numbers, in the order of the segment. REDs that were latched before keep their
-    /// numbers.
+    /// The REDs are latched. Contains the latches' numbers, in the order of the REDs in the command. REDs that were
+    /// latched before keep their numbers.
     #[n(12)]
     Latched(#[n(0)] Vec<LatchNumber>),
-    /// The attempt is stored under this digest.
+    /// The attempt to carry out a stop is stored under this digest.
     #[n(13)]
     SafetyStored(#[n(0)] Digest),
     /// The safety transaction has this id.
@@ -59,7 +59,7 @@ pub enum Accepted {
     /// The safety marker has this number.
     #[n(15)]
     SafetyCommitted(#[n(0)] MarkerNumber),
-    /// The latch is terminal.
+    /// The stop of this latch is finished.
     #[n(16)]
     SafetyTerminal(#[n(0)] LatchNumber),
     /// The outbox entry is closed.
@@ -86,7 +86,7 @@ pub enum Accepted {
     /// The stop path is proven up to this state time.
     #[n(24)]
     StopPathProven(#[n(0)] u64),
-    /// The verifier's boot of this number is the latest one.
+    /// The journal has recorded this number as the verifier's latest boot.
     #[n(25)]
     BootCounted(#[n(0)] u64),
     /// The approval of this intent is recorded.
@@ -95,8 +95,8 @@ pub enum Accepted {
     /// The decline of this intent is recorded.
     #[n(27)]
     DeclineRecorded(#[n(0)] IntentDigest),
-    /// The event of this number in this mission records the command. More events of the mission may
-    /// follow from it.
+    /// The command is recorded. Contains the mission's number, and the number of the mission's event that records the
+    /// command. The command may cause further events of the mission.
     #[n(28)]
     Mission(#[n(0)] MissionNumber, #[n(1)] u64),
     /// The records of this many ended missions are confirmed.
@@ -105,19 +105,19 @@ pub enum Accepted {
     /// This roster is in force.
     #[n(30)]
     RosterAdvanced(#[n(0)] RosterEpoch),
-    /// The runners have the job with this id.
+    /// The check is requested, and its job has this id.
     #[n(31)]
     CheckRequested(#[n(0)] Digest),
-    /// The job with this id has its result.
+    /// The result of the check job with this id is recorded.
     #[n(32)]
     CheckReported(#[n(0)] Digest),
-    /// The journal has the report with this digest.
+    /// The gate's report with this digest is recorded.
     #[n(33)]
     GateReported(#[n(0)] Digest),
-    /// The journal has the act about evidence with this digest.
+    /// The act about evidence is recorded, and has this digest.
     #[n(34)]
     Evidence(#[n(0)] Digest),
-    /// The journal has the landing request with this id, or the act on it.
+    /// The landing request with this id is recorded, or an act on that request is recorded.
     #[n(35)]
     Queued(#[n(0)] Digest),
 }

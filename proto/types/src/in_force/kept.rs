@@ -1,15 +1,18 @@
-//! Follows a journal into a new history by its leaves alone.
+//! Lets a process outside the cluster follow the journal through a recovery, by reading all leaves from the genesis on.
+//!
+//! A *recovery* is an act of the root that begins a new history from a backup. The *kept* leaves are those that the new
+//! history takes over from the earlier one.
 //!
 //! ```text
 //!   genesis ─▶ leaf 0, leaf 1, … ─▶ RootActed with a recovery ─▶ governance of the new history
 //!                    └─ Merkle root ─ must be the one that the root has signed in the act
 //! ```
 //!
-//! No receipt of the earlier history can prove a leaf of the new one, and no witness signs in the
-//! new history before it has entered it. But the act names the Merkle root of all leaves that it
-//! keeps. So the root's signature proves these leaves, and none can be left out.
+//! Receipts cannot do this job. No receipt of the earlier history can prove a leaf of the new one, and a witness signs
+//! in the new history only after it has itself followed the recovery. But the act states the Merkle root of all kept
+//! leaves. So the signature of the offline root proves these leaves, and no leaf can be left out.
 //!
-//! The result counts only if the act itself is in the journal. The caller must check that with a
+//! The result is valid only if the act itself is in the journal. The caller must check that with a
 //! receipt under the policy of the new history.
 
 use std::collections::BTreeMap;
@@ -33,11 +36,11 @@ pub struct HistoryStartV1 {
     /// The recovery. Its lists of lost acts, subjects and keys are left out.
     #[n(0)]
     pub recovery: RecoveryV1,
-    /// The sentinel whose outbox the recovery names.
+    /// Key of the sentinel to whose outbox the recovery refers.
     #[n(1)]
     pub sentinel: PublicKey,
-    /// For each recovery so far: the last latch before it, and the number after which latches go
-    /// on.
+    /// One entry for each recovery so far. It maps the last latch before the recovery to the number after which the
+    /// numbering of latches continues.
     #[n(2)]
     pub latch_gaps: BTreeMap<LatchNumber, LatchNumber>,
 }
@@ -49,8 +52,9 @@ impl HistoryStartV1 {
         self.recovery.kept.size
     }
 
-    /// The last latch up to which none is missing, if all latches up to `known` are known. Latches
-    /// are numbered without gaps, except at a recovery.
+    /// Returns the highest number up to which the caller misses no latch, given that it has all latches up to `known`.
+    /// Latches are numbered without gaps, except at a recovery. So the result is `known`, unless a recovery has skipped
+    /// the numbers directly after it.
     pub fn latches_through(&self, known: LatchNumber) -> LatchNumber {
         let mut through = known;
         while let Some(next) = self.latch_gaps.get(&through).filter(|it| **it > through) {
@@ -60,7 +64,7 @@ impl HistoryStartV1 {
     }
 }
 
-/// A new history, as the leaves show it.
+/// A new history that was found in the leaves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewHistory {
     /// How it began.
@@ -78,14 +82,17 @@ pub struct KeptLeaves {
     in_force: InForceV1,
     last_latch: LatchNumber,
     latch_gaps: BTreeMap<LatchNumber, LatchNumber>,
-    /// What this process knows of the root. The acts in the leaves must continue it.
+    /// The state of the offline root that this process has proven. Newer acts in the leaves must continue from this
+    /// state.
     known_root: RootInForce,
-    /// The highest epoch that this process knows.
+    /// The higher of the autonomy epoch and the quorum's key epoch that this process has proven. The `last_number` of a
+    /// new recovery must not be lower.
     known_epoch: u64,
 }
 
 impl KeptLeaves {
-    /// No leaf yet. `known` is the governance that this process has proven before.
+    /// Starts before the first leaf, with the governance of the genesis. `known` is the governance that this process
+    /// has proven before.
     pub fn new(genesis: InForceV1, known: &InForceV1) -> KeptLeaves {
         KeptLeaves {
             tree: Frontier::new(),
@@ -105,12 +112,13 @@ impl KeptLeaves {
     /// Takes the next leaf. Returns the new history if the leaf begins one.
     ///
     /// # Errors
-    /// [`NotApplied`] if the leaf does not follow: a leaf was changed or left out, or the act does
-    /// not continue what this process knows. These leaves are then of no use.
+    /// [`NotApplied`] if a leaf was changed or left out, or if an act of the root does not continue the state that
+    /// this process has proven. The caller must then discard all these leaves.
     pub fn take(&mut self, leaf: &[u8]) -> Result<Option<Box<NewHistory>>, NotApplied> {
-        // A later build may have written this event. It changes nothing here, but it is hashed.
+        // A leaf that does not decode may come from a later build. It changes no governance here, but is added to the
+        // tree.
         let event = Event::from_canonical(leaf).ok();
-        let mut begun = None;
+        let mut new_history = None;
         if let Some(Event::RedLatched(receipt, ..)) = &event {
             self.last_latch = self.last_latch.max(receipt.latch_epoch);
         }
@@ -118,21 +126,22 @@ impl KeptLeaves {
             self.follow_root(act, envelope)?;
             self.in_force.apply(acted, self.size())?;
             if let Some(recovery) = &act.recovery_optional {
-                begun = Some(Box::new(self.begin(act, recovery)));
+                new_history = Some(Box::new(self.begin(act, recovery)));
             }
         } else if let Some(event) = &event {
             self.in_force.apply(event, self.size())?;
         }
         self.tree.append(leaf_hash(leaf), &mut Vec::new());
-        Ok(begun)
+        Ok(new_history)
     }
 
-    /// Checks that an act continues what this process knows. Skips an act that it knows already.
+    /// Checks that a recovery keeps exactly the leaves read so far. Then checks that the act continues `known_root`,
+    /// and advances `known_root` past it. That second step is skipped for an act that this process has proven already.
     fn follow_root(&mut self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
         let recovery = act.recovery_optional.as_ref();
         let head = (self.size(), self.tree.root());
-        let keeps_these = recovery.is_none_or(|it| (it.kept.size, it.kept.root) == head);
-        if !keeps_these {
+        let keeps_leaves_so_far = recovery.is_none_or(|it| (it.kept.size, it.kept.root) == head);
+        if !keeps_leaves_so_far {
             return Err(NotApplied::OutOfOrder);
         }
         if act.number <= self.known_root.acts {
@@ -145,6 +154,7 @@ impl KeptLeaves {
         Ok(())
     }
 
+    /// Records the gap that the recovery leaves in the latch numbers, and returns the history that it begins.
     fn begin(&mut self, act: &RootActV1, recovery: &RecoveryV1) -> NewHistory {
         let last_number = LatchNumber(recovery.last_number);
         self.latch_gaps.insert(self.last_latch, last_number);

@@ -1,7 +1,12 @@
 //! Proves changes of the governance by the root's signature, when their witnesses are lost.
 //!
-//! A reader applies changes in order, and most need witnesses. New witnesses cosign only after they have read the act
-//! that seats them, so that act cannot wait for them. But it names the Merkle root of the leaves that it keeps.
+//! A *reader* is a process that follows the journal. It applies changes of the governance in order, and for most
+//! changes it needs the witnesses' cosignatures. When an act of the root replaces lost witnesses, earlier changes may
+//! lack these cosignatures. The new witnesses cannot supply them, because they cosign only after they have applied that
+//! act.
+//!
+//! But the act states a *kept head*: the size and Merkle root of the leaves that it keeps. So the root's signature
+//! *vouches* for those leaves, and the reader takes the earlier changes from them.
 
 use super::{InForceV1, NotApplied};
 use crate::codec::Canonical;
@@ -12,7 +17,7 @@ use crate::records::{JournalHeadV1, RootActV1, RosterV1};
 use crate::sign::Envelope;
 use crate::tree::Frontier;
 
-/// The leaves below the kept head of an act that replaces parties. They are unproven until all are there.
+/// The leaves below the kept head of an act that replaces parties. They are unproven until all of them have been read.
 #[derive(Debug, Clone)]
 pub struct VouchedLeaves {
     act: RootActV1,
@@ -23,7 +28,8 @@ pub struct VouchedLeaves {
 }
 
 impl VouchedLeaves {
-    /// No leaf yet. `known` is the governance that the reader has proven. `None` if the event replaces no party.
+    /// Starts before the first leaf. `known` is the governance that the reader has proven. Returns `None` unless
+    /// `event` is an act of the root that replaces parties.
     pub fn new(event: &Event, known: &InForceV1) -> Option<VouchedLeaves> {
         let Event::RootActed(act, _, envelope) = event else {
             return None;
@@ -52,11 +58,12 @@ impl VouchedLeaves {
         self.tree.size()
     }
 
-    /// Takes the next leaf. After the last one, returns the known governance with all ordered changes below the kept head.
+    /// Takes the next leaf. Returns `None` while leaves below the kept head are missing. After the last leaf, returns
+    /// the reader's governance, updated with every change in these leaves that must be applied in order.
     ///
     /// # Errors
-    /// [`NotApplied`] if the root in force has not signed these leaves, or if they begin a history that the reader has
-    /// not entered.
+    /// [`NotApplied`] if the root in force has not signed these leaves, or if they contain a recovery that the reader
+    /// has not applied yet.
     pub fn take(&mut self, leaf: &[u8]) -> Result<Option<InForceV1>, NotApplied> {
         let position = self.size();
         if let Some(event) = Event::from_canonical(leaf).ok().filter(InForceV1::needs_order) {

@@ -3,7 +3,7 @@
 use super::{empty_root, leaf_hash, node_hash};
 use crate::bytes::Digest;
 
-/// `MTH` of RFC 6962 §2.1, over leaf hashes.
+/// The root of the tree with these leaf hashes: `MTH` of RFC 6962 §2.1.
 pub(crate) fn root(leaves: &[Digest]) -> Digest {
     match leaves {
         [] => empty_root(),
@@ -15,7 +15,7 @@ pub(crate) fn root(leaves: &[Digest]) -> Digest {
     }
 }
 
-/// `PATH` of RFC 6962 §2.1.1.
+/// The inclusion proof of the leaf at `index`: `PATH` of RFC 6962 §2.1.1.
 pub(crate) fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     if leaves.len() == 1 {
         return Vec::new();
@@ -27,7 +27,8 @@ pub(crate) fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     proof
 }
 
-/// `SUBPROOF` of RFC 6962 §2.1.2.
+/// The consistency proof between the first `old` leaves and all `leaves`: `SUBPROOF` of RFC 6962 §2.1.2. `whole` says
+/// that those `old` leaves are the whole older tree, whose root the proof omits. The outermost call passes `true`.
 pub(crate) fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
     if old == leaves.len() {
         return if whole { Vec::new() } else { vec![root(leaves)] };
@@ -40,6 +41,7 @@ pub(crate) fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest
     proof
 }
 
+/// The number of leaves in the left subtree: the largest power of two below `len`.
 fn split_point(len: usize) -> usize {
     len.next_power_of_two() / 2
 }

@@ -1,5 +1,6 @@
-//! Verifier keys. They say who may sign a note and with which algorithm, and they check signature
-//! lines.
+//! Verifier keys: the public keys that check the signature lines of a note. They say who may sign and with which
+//! algorithm. The term comes from C2SP, and does not refer to redlatch's verifiers: the keys of nodes are verifier keys
+//! too.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,7 +22,7 @@ const TIMESTAMP_BYTES: usize = 8;
 /// The text is not a verifier key exactly as this module writes it.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum KeyError {
-    /// The text is not `name+id+base64`, or it is spelled differently.
+    /// The text does not have the form `name+id+base64` in its canonical spelling.
     #[error("not a verifier key of the form name+id+base64")]
     Malformed,
     /// The name is empty or too long, or has a space, a plus or a control character.
@@ -33,7 +34,7 @@ pub enum KeyError {
     /// The id does not follow from this name, algorithm and key.
     #[error("the key id does not belong to this name, algorithm and key")]
     WrongId,
-    /// The key is not a point, not canonical, or of small order.
+    /// The Ed25519 key is not a point on the curve, is not canonical, or has a small order.
     #[error(transparent)]
     BadKey(#[from] sign::BadKey),
 }

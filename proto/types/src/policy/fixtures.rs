@@ -8,7 +8,8 @@ use crate::ids::OrganismId;
 use crate::note::{Note, SignatureLine};
 use crate::sign::SigningKey;
 
-/// Time of the first cosigner. Each following cosigner's time is one second later.
+/// The time in the cosignatures of the first node and the first witness. Each further node or witness signs one second
+/// later.
 pub(crate) const TIME_S: u64 = 1_700_000_000;
 
 pub(crate) struct Organism {
@@ -84,8 +85,8 @@ impl Organism {
         SignatureLine::by_cosigner(name, key, text, TIME_S + index as u64).unwrap()
     }
 
-    /// A head that the first node has signed as the log. The chosen nodes and witnesses have
-    /// cosigned it.
+    /// A head that the first node has signed as the log. `nodes` and `witnesses` are the zero-based indexes of its
+    /// cosigners.
     pub(crate) fn head(&self, checkpoint: &Checkpoint, nodes: &[usize], witnesses: &[usize]) -> Note {
         let text = checkpoint.to_string();
         let mut head = Note::new(text.clone(), self.log_line(&text, 0)).unwrap();

@@ -1,5 +1,9 @@
 //! Reads the text of a policy (c2sp.org/tlog-policy). [`Policy::new`] then checks whether the
 //! policy may be used.
+//!
+//! The parent module shows an example. In this format, a `witness` line declares any cosigner, whether node or
+//! verifier.
+//! A later `group` line assigns the cosigner to the group `nodes` or `witnesses`.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +72,7 @@ pub enum LineError {
     /// The quorum must be `both`, or `nodes` if the policy has no witnesses.
     #[error("the quorum must be the group of nodes and witnesses, if there are any, or nodes")]
     BadQuorum,
-    /// There are more than [`POLICY_MEMBERS_MAX`] logs, or witnesses in a group.
+    /// There are more than [`POLICY_MEMBERS_MAX`] logs, or more than that many witnesses in one group.
     #[error("too many members (at most {POLICY_MEMBERS_MAX} per group)")]
     TooMany,
     /// The line comes after the quorum line, which must be the last one.
@@ -126,6 +130,7 @@ impl Draft {
             [] => Ok(()),
             [first, ..] if first.starts_with('#') => Ok(()),
             _ if self.has_quorum => Err(LineError::AfterQuorum),
+            // The optional last word of these two lines is a URL, which is ignored.
             ["log", key] | ["log", key, _] => self.read_log(key),
             ["witness", name, key] | ["witness", name, key, _] => self.read_witness(name, key),
             ["group", name, threshold, ref members @ ..] if !members.is_empty() => {
@@ -148,6 +153,7 @@ impl Draft {
         if !is_label(name) || self.is_witness(name) {
             return Err(LineError::NameTaken(name.to_owned()));
         }
+        // The members of both groups may be declared before the first `group` line.
         if self.ungrouped.len() == 2 * POLICY_MEMBERS_MAX {
             return Err(LineError::TooMany);
         }
@@ -188,6 +194,7 @@ impl Draft {
         Ok(())
     }
 
+    /// Reads the group `both`. It must require both of the groups `nodes` and `witnesses`, which must be defined above.
     fn read_both(&mut self, threshold: usize, members: &[&str]) -> Result<(), LineError> {
         if self.has_both {
             return Err(LineError::NameTaken(BOTH.to_owned()));

@@ -1,4 +1,5 @@
-//! Checks a signed head against a policy.
+//! Checks a signed head of the journal against a trust policy: one node must have signed it with its log key, and
+//! enough nodes and witnesses must have cosigned it. The verification of every receipt ends with this check.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,7 +76,7 @@ pub enum RequiredSigners {
     /// The group in the policy's quorum line: nodes and witnesses, or only nodes in a development
     /// policy.
     Quorum,
-    /// Only the nodes. This is enough for freezes and for negative facts.
+    /// Only the nodes. This is enough for events that permit nothing, such as a frozen intent or a stop.
     Nodes,
 }
 
@@ -107,7 +108,8 @@ impl Policy {
         let times = signers.times(&self.nodes);
         let found = times.len();
         let needed = self.nodes.threshold;
-        // The threshold is at least 1, so the index exists if enough nodes cosigned.
+        // Take the `needed`-th latest time. The threshold is at least 1, so that time exists exactly if enough nodes
+        // cosigned.
         let Some(time_s) = times.get(needed.saturating_sub(1)).copied() else {
             return Err(NotMet::NodesMissing { found, needed }.into());
         };
@@ -144,6 +146,7 @@ impl Policy {
 
 /// The valid signers of a head.
 struct Signers {
+    /// Whether one of the policy's log keys has signed.
     log: bool,
     /// For each key, the latest time of its cosignatures.
     observed: BTreeMap<PublicKey, u64>,

@@ -12,7 +12,7 @@
 //! Every action changes exactly one resource. It takes effect only if the resource has the expected
 //! version and, outside the journal, the expected *head*: its current value, such as a ref's
 //! commit. A resource has a realm, for example a repository, and a path in it. Permissions name
-//! these two.
+//! the realm and a prefix of the path.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ use crate::ids::{GrantId, GroundNumber, HumanKeyId, Name, NodeId, ResourceId, Su
 /// name.
 pub const ORGANISM_REALM: &str = "organism";
 
-/// The content of an action. Each variant belongs to one class.
+/// The content of an action. Each variant belongs to one action class.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ActionPayload {
     /// Move a ref of a repository to a candidate commit.
@@ -167,16 +167,16 @@ pub enum GrantPayload {
     /// Revoke a grant.
     #[n(3)]
     Revoke(#[n(0)] GrantId),
-    /// Give a grant a new budget and a new end.
+    /// Give a grant a new budget and a new expiry.
     #[n(4)]
     Renew(#[n(0)] RenewalPayload),
-    /// Raise grants again that a reset has lowered.
+    /// Restore the tiers of grants that a reset has lowered.
     #[n(5)]
     Restore(#[n(0)] RestorationPayload),
 }
 
-/// A promotion. It is for one subject, action, risk, resource and budget, and never applies in
-/// general.
+/// A promotion: a new grant, or a higher tier for an existing one. It applies only to the subject, actions, risks,
+/// resources and budget that the grant names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PromotionPayload {
@@ -187,7 +187,7 @@ pub struct PromotionPayload {
     /// actions, risks and resources. `None` for a first grant, which is at most A1.
     #[n(1)]
     pub replaces_optional: Option<GrantId>,
-    /// Digest of the data on which the promotion gate passed. The data must be for the same action,
+    /// Digest of the data that justifies the promotion. The data must be for the same action,
     /// risk and resource.
     #[n(2)]
     pub dataset_digest: Digest,
@@ -211,7 +211,7 @@ pub enum RosterPayload {
     /// A node gets a new admission.
     #[n(4)]
     Readmit(#[n(0)] NodeId, #[n(1)] Box<AdmissionV1>),
-    /// Nodes and verifiers get other lists of builds.
+    /// Replace the lists of builds that nodes and verifiers may run.
     #[n(5)]
     Builds(#[n(0)] BuildsV1),
 }
@@ -220,7 +220,7 @@ pub enum RosterPayload {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ResetPayload {
-    /// The grounds to remove, ascending: all reasons for which the scope is frozen.
+    /// The grounds (stops) to end, ascending: all reasons for which the scope is frozen.
     #[n(0)]
     pub grounds: Vec<GroundNumber>,
     /// What went wrong and how it was repaired, for people and for the sentinel.
@@ -238,7 +238,7 @@ pub struct ResolvePayload {
     /// How the effect ended. `outcome_unknown` is not allowed.
     #[n(1)]
     pub outcome: OutcomeKind,
-    /// Head of the resource that people found.
+    /// The resource's head, as persons have found it.
     #[n(2)]
     pub observed_head: Bytes,
 }
@@ -433,7 +433,7 @@ impl ActionPayload {
         Some(land)
     }
 
-    /// The heads before and after the effect. `None` for an action inside the journal.
+    /// The resource's head before the effect, and its head after the effect. `None` for an action inside the journal.
     pub fn swap(&self) -> Option<(&Bytes, &Bytes)> {
         match self {
             ActionPayload::Land(land) => Some((&land.old, &land.new)),
@@ -523,7 +523,8 @@ pub enum RollbackPlan {
     /// Freeze the ref. People decide what to do.
     #[n(2)]
     FreezeRef,
-    /// Add a commit with exactly the old files. If a later change is not undone, freeze the ref. A forge moves no ref back.
+    /// Add a commit that restores exactly the old files. If the ref has a later change that is not undone, freeze the
+    /// ref instead. This plan is for forges, where a ref is never moved back.
     #[n(3)]
     Revert,
 }

@@ -1,5 +1,5 @@
-//! Admissions: what lets a party connect without a certificate of the organism's authority, and
-//! the repositories that persons have added.
+//! Records for what persons add after the founding: parties and repositories. An *admission* lets a party connect with
+//! its own TLS key, without a certificate from the organism's certificate authority.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -9,18 +9,19 @@ use super::base::Text;
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{Name, NodeId};
 
-/// Binds a TLS key and an end to the subject, node or verifier whose record contains it. That
-/// record gives the role and the name.
+/// A TLS key with which a party may connect until an expiry. The admission is a part of the record of a subject, node
+/// or verifier, and that record gives the party's role and name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AdmissionV1 {
     /// The public TLS key: SubjectPublicKeyInfo in DER.
     #[n(0)]
     pub tls_key: Bytes,
-    /// State time after which no certificate with this key counts.
+    /// State time after which no certificate with this key is accepted.
     #[n(1)]
     pub expires_at: u64,
-    /// The party's public file as JSON. Its digest is the fingerprint that people compare.
+    /// The public file that `redlatch enrol` has written for the party, as JSON. Its digest is the fingerprint that
+    /// people compare.
     #[n(2)]
     pub enrolment: Bytes,
     /// `host:port` at which a node or verifier serves its callers. Empty for a subject.
@@ -42,14 +43,14 @@ impl AdmissionV1 {
         fingerprint(&Digest::of(&self.enrolment.0))
     }
 
-    /// Whether the public file names this role, name and signing keys, and the admitted TLS key.
-    /// So a true fingerprint cannot stand beside other keys.
+    /// Whether the public file names this role, this name, these signing keys and the admitted TLS key. Without this
+    /// check, a proposal could pair a genuine file, whose fingerprint people have compared, with different keys.
     pub fn describes(&self, role: &str, name: &str, keys: &[PublicKey]) -> bool {
         let text = std::str::from_utf8(&self.enrolment.0).unwrap_or_default();
         let tls_key = BASE64_STANDARD.encode(&self.tls_key.0);
         let members = [("role", role), ("name", name), ("tls_key", &tls_key)];
-        let has = |(member, value): &(&str, &str)| text.contains(&format!("\"{member}\":\"{value}\""));
-        members.iter().all(has) && keys.iter().all(|key| text.contains(&format!(":\"{key}\"")))
+        let has_member = |(member, value): &(&str, &str)| text.contains(&format!("\"{member}\":\"{value}\""));
+        members.iter().all(has_member) && keys.iter().all(|key| text.contains(&format!(":\"{key}\"")))
     }
 }
 
@@ -60,12 +61,12 @@ pub fn fingerprint(digest: &Digest) -> String {
     groups.join(" ")
 }
 
-/// The steps that persons have decided together with a node's joining. The node becomes a voter
-/// once it has caught up.
+/// The later steps that persons have approved together with a node's joining. The new node becomes a voter once it has
+/// caught up, and may then replace another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct JoiningV1 {
-    /// The node that leaves after that.
+    /// The node that leaves once the new node is a voter.
     #[n(0)]
     pub replaces_optional: Option<NodeId>,
 }

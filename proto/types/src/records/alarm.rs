@@ -6,11 +6,11 @@ use minicbor::{Decode, Encode};
 use crate::bytes::Bytes;
 use crate::note::Note;
 
-/// A verifier or node reports that the journal has two histories: both heads are signed, and
+/// A verifier or node reports that the journal has forked: both heads are signed, and
 /// neither extends the other. Signed with the verifier's vote key or the node's record key.
 ///
-/// The sentinel stops everything on it, without further proof. The record has no time, so a sender
-/// that has restarted builds the same record again from the same heads.
+/// When the sentinel receives this alarm, it stops everything without further proof. The record has no time, so a
+/// sender that has restarted builds the same record again from the same heads.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct HeadsContradictV1 {

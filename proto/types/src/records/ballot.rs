@@ -81,7 +81,8 @@ impl SealedVoteV1 {
         SealedVoteV1 { scope: vote.scope, key: vote.key, verifier_id, seal: vote.digest(), signature: vote.signature }
     }
 
-    /// Rebuilds the signed vote from its body. `Envelope::open` then checks it.
+    /// Rebuilds the signed vote from this sealed vote and the revealed `body`. The caller must check the result with
+    /// `Envelope::open`.
     pub fn opened_with(&self, body: Bytes) -> Envelope {
         Envelope { scope: self.scope, key: self.key, body, signature: self.signature }
     }

@@ -44,7 +44,7 @@ macro_rules! words {
 }
 pub(super) use words;
 
-/// The word names no value of the enum.
+/// A text is not the word of any value of an enum. Contains the list of valid words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("it must be one of: {0}")]
 pub struct UnknownWord(String);
@@ -63,7 +63,7 @@ words! {
         1 Agent "agent",
         /// A gate or effector. It claims effects and reports their outcome.
         2 Gate "gate",
-        /// A runner. It executes the gates' commands and signs their results.
+        /// A runner. It executes the commands of checks and release gates, and signs their results.
         3 Runner "runner",
         /// A person.
         4 Human "human",
@@ -90,7 +90,7 @@ words! {
 words! {
     /// The one authority that decides.
     AuthorityVariant {
-        /// One human.
+        /// Persons.
         1 Human "HUMAN",
         /// The policy in force.
         2 Policy "POLICY",
@@ -118,7 +118,7 @@ words! {
 }
 
 words! {
-    /// Class of a sovereign action.
+    /// The class of an action. Grants, policy clauses and REDs refer to actions by their class.
     ActionClass {
         /// Land a candidate on a ref of a repository.
         1 Land "land",
@@ -152,7 +152,7 @@ words! {
 }
 
 words! {
-    /// The risk of an action. The journal's action registry assigns it.
+    /// The risk of an action. The journal assigns it from its *registry*, the table that classifies all actions.
     RiskClass {
         /// The intent's rollback plan can undo the effect.
         1 Low "low",
@@ -178,7 +178,7 @@ words! {
         5 CoordinationRecord "COORDINATION_RECORD",
         /// Change a mission's state.
         6 MissionStateWrite "MISSION_STATE_WRITE",
-        /// Change something that needs sovereign authority.
+        /// Change something that needs a decision of persons, a policy or the quorum.
         7 SovereignMutation "SOVEREIGN_MUTATION",
         /// Start a process.
         8 ProcessSpawn "PROCESS_SPAWN",
@@ -208,7 +208,7 @@ words! {
 }
 
 words! {
-    /// The label of a ratification: who accepted it.
+    /// The label of a decision: which authority accepted the action.
     RatificationLabel {
         /// A human accepted it.
         1 HumanRatified "HUMAN_RATIFIED",
@@ -250,7 +250,7 @@ impl AuthorityVariant {
     }
 }
 
-/// Version of the canonicalization rule in this build.
+/// Version of the rule by which this build encodes records as canonical bytes.
 pub const CANONICALIZATION_VERSION: u64 = 1;
 
 /// Most bytes of a [`Text`].
@@ -259,7 +259,8 @@ pub const TEXT_LEN_MAX: usize = 1_024;
 /// Text for people, or a name that another system chose, such as a git ref.
 pub type Text = BoundedText<TEXT_LEN_MAX>;
 
-/// Text of a mission that may fill a whole command. It stays in its leaf, and is no part of the state.
+/// A text of a mission, which may be as long as a whole command about a mission. It is stored only in the journal's
+/// leaf, and not in the state.
 pub type LongText = BoundedText<{ crate::limits::MISSION_BYTES_MAX }>;
 
 /// At most `MAX` bytes of UTF-8. Control characters are not allowed, because they could change what a

@@ -1,5 +1,5 @@
-//! Heartbeats (*beats*) from the sentinel, which can stop everything, to the actuator, which
-//! enforces stops. And the actuator's answer to a gate that asks whether a push may go through.
+//! Two kinds of heartbeats (*beats*). The sentinel, which can stop everything, sends its beats to the actuator, which
+//! enforces stops. The actuator sends a *permit beat* to a gate that asks whether a push may go through.
 
 use std::fmt;
 
@@ -21,7 +21,8 @@ pub struct SentinelBeatV1 {
     /// Number of the beat. Starts at 1 and rises within a writer generation.
     #[n(0)]
     pub sequence: u64,
-    /// Every process that opens the outbox raises this number, which reveals a second writer.
+    /// Rises each time that a process opens the outbox. So the number reveals a second process that writes to the
+    /// outbox.
     #[n(1)]
     pub writer_generation: u64,
     /// Number of the last outbox entry. 0 if the outbox is empty.
@@ -54,7 +55,7 @@ pub struct PermitBeatV1 {
     /// The gate's nonce.
     #[n(0)]
     pub nonce: Digest,
-    /// All scopes that the actuator holds, ascending.
+    /// All scopes that the actuator blocks (*holds*), ascending.
     #[n(1)]
     pub held: Vec<RedScope>,
     /// State of the sentinel. A gate permits nothing unless it is `beating`.

@@ -44,10 +44,10 @@ pub struct CommonBindingSet {
     /// The authority that must decide.
     #[n(9)]
     pub required_authority_variant: AuthorityVariant,
-    /// Digest of the action policy registry.
+    /// Digest of the registry: the journal's table that classifies all actions.
     #[n(10)]
     pub action_policy_registry_digest: Digest,
-    /// Digest of the registry's classification.
+    /// Digest of the registry's classification of this action.
     #[n(11)]
     pub classifier_decision_digest: Digest,
     /// Autonomy mode in force at the freeze.

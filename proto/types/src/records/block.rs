@@ -1,5 +1,9 @@
 //! Blocks: named parts of a repository, with the checks that a landing needs if it touches them.
 //!
+//! A block's *boundary* is its paths, and its *contract* is its checks. Each of the two has a version. A block's
+//! *scope* is what a runner signs about the block in one candidate commit, above all whether the commit touches the
+//! block.
+//!
 //! ```text
 //!   persons ──BlockV1──▶ constitution ──▶ runner ──BlockScopeV1──▶ journal ──BlockReceiptV1──▶ intent, marker
 //! ```
@@ -27,7 +31,8 @@ pub struct BlockV1 {
     /// Name of the block, unique in the repository.
     #[n(0)]
     pub name: Name,
-    /// The repository, and the branch whose last receipts the journal keeps. Each check names the refs that need it.
+    /// The repository, and the branch for which the journal keeps the block's latest receipts. The block's checks can
+    /// apply to other refs too, because each check lists its own refs.
     #[n(1)]
     pub branch: GitRef,
     /// The boundary: patterns of files and folders.
@@ -42,7 +47,8 @@ pub struct BlockV1 {
     /// Begins at 1, and rises with each change of `checks`.
     #[n(5)]
     pub contract_version: u64,
-    /// Sorts the cases that touch the block. It changes neither the risk of a landing nor who decides it.
+    /// If `high`, a case that touches the block counts as a high-risk case for the evidence rule. It changes neither
+    /// the risk of a landing nor who decides it.
     #[n(6)]
     pub risk_optional: Option<RiskClass>,
 }
@@ -53,7 +59,7 @@ pub enum BlockPayload {
     /// Add a block, or replace the block of this name. It must have the next versions.
     #[n(1)]
     Ratify(#[n(0)] BlockV1),
-    /// Archive a block: its repository, and its name.
+    /// Archive a block. Contains its repository and its name.
     #[n(2)]
     Archive(#[n(0)] Name, #[n(1)] Name),
 }
@@ -94,10 +100,10 @@ pub struct BlockReceiptV1 {
 /// Why a change of a block is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadBlock {
-    /// `paths`.
+    /// `paths` is empty or too long, or has an invalid pattern.
     #[error("it needs 1 to {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts")]
     Paths,
-    /// `checks`.
+    /// `checks` is empty, or one of the checks does not cover the block's branch.
     #[error("it needs at least one check, and each check must cover its branch")]
     Checks,
     /// The versions are not the next ones.
@@ -109,7 +115,7 @@ pub enum BadBlock {
     /// There is nothing to archive.
     #[error("the repository has no such block")]
     Unknown,
-    /// An amendment could no longer contain all blocks.
+    /// All blocks together would be too large to fit into an amendment of the constitution.
     #[error("all blocks together can have {BLOCKS_BYTES_MAX} bytes")]
     Size,
 }
@@ -125,19 +131,20 @@ impl BlockV1 {
         self.checks.iter().filter(|it| it.covers(branch))
     }
 
-    /// Tells whether a file belongs to the block.
+    /// Returns a function that tells whether a file belongs to the block.
     pub fn matcher(&self) -> impl Fn(&str) -> bool + use<> {
         path_matcher(&self.paths)
     }
 
-    /// Whether a scope is about this block in these versions.
+    /// Whether `scope` is about this block, and names the block's present versions.
     pub fn has_scope(&self, scope: &BlockScopeV1) -> bool {
         self.name == scope.name
             && self.boundary_version == scope.boundary_version
             && self.contract_version == scope.contract_version
     }
 
-    /// The block in a candidate. `changed` differ from the base, and `listing` is the output of `git ls-tree -r -z`.
+    /// Computes the block's scope in a candidate commit. `changed` lists the paths that differ from the base, and
+    /// `listing` is the output of `git ls-tree -r -z` for the candidate.
     pub fn resolve(&self, changed: &[String], listing: &str) -> BlockScopeV1 {
         let is_member = self.matcher();
         let changed = || changed.iter().map(String::as_str);
@@ -148,14 +155,16 @@ impl BlockV1 {
         BlockScopeV1 {
             resolution_hash: Digest::of_parts(&[b"redlatch/v1/block-resolution\0", members.as_bytes()]),
             is_touched: changed().any(is_member) || self.checks.iter().any(|it| it.first_defining(changed()).is_some()),
+            // This supplies the block's name and versions.
             ..self.scope_in(&[])
         }
     }
 
-    /// The block as runners have signed it. It counts as touched if one of them says so, or if none has signed.
+    /// Picks this block's scope from the scopes that runners have `signed`, and prefers a scope that says "touched". If
+    /// no runner has signed a scope for the block's present versions, the block counts as touched.
     pub fn scope_in(&self, signed: &[BlockScopeV1]) -> BlockScopeV1 {
-        let own = signed.iter().filter(|it| self.has_scope(it));
-        own.max_by_key(|it| it.is_touched).cloned().unwrap_or_else(|| BlockScopeV1 {
+        let of_this_block = signed.iter().filter(|it| self.has_scope(it));
+        of_this_block.max_by_key(|it| it.is_touched).cloned().unwrap_or_else(|| BlockScopeV1 {
             name: self.name.clone(),
             boundary_version: self.boundary_version,
             contract_version: self.contract_version,
@@ -180,7 +189,8 @@ impl ConstitutionV1 {
         self.blocks.iter().filter(|block| block.checks.iter().any(|check| check.covers(branch)))
     }
 
-    /// The blocks whose checks a landing needs. `signed` is from the receipts of the checks that every landing needs.
+    /// The blocks whose checks a landing needs. `signed` has the scopes that runners have signed in the receipts of the
+    /// checks that every landing needs.
     pub fn touched_blocks<'a>(&'a self, branch: &'a GitRef, signed: &[BlockScopeV1]) -> Vec<&'a BlockV1> {
         self.blocks_of(branch).filter(|it| it.scope_in(signed).is_touched).collect()
     }
@@ -190,7 +200,7 @@ impl ConstitutionV1 {
         self.blocks.iter().filter(|it| it.branch.repository == *repository && !it.is_archived())
     }
 
-    /// All named checks, with those of blocks.
+    /// All named checks, including those of blocks.
     pub fn all_checks(&self) -> impl Iterator<Item = &CheckV1> {
         self.checks.iter().chain(self.blocks.iter().flat_map(|it| &it.checks))
     }
@@ -200,11 +210,12 @@ impl ConstitutionV1 {
         self.all_checks().filter(|it| it.covers(branch))
     }
 
-    /// The boundary version and the contract version of a repository. They rise with those of each of its blocks,
-    /// because a new boundary can include files of any candidate.
+    /// Returns the boundary version and the contract version of a whole repository. Each is 1 plus the sum over the
+    /// repository's blocks, so a change of any block raises it. That is needed because a new boundary can include files
+    /// of any candidate.
     pub fn block_versions(&self, repository: &Name) -> (u64, u64) {
-        let own = self.blocks.iter().filter(|it| it.branch.repository == *repository);
-        own.fold(FIRST_VERSIONS, |(boundary, contract), it| {
+        let blocks = self.blocks.iter().filter(|it| it.branch.repository == *repository);
+        blocks.fold(FIRST_VERSIONS, |(boundary, contract), it| {
             (boundary.saturating_add(it.boundary_version), contract.saturating_add(it.contract_version))
         })
     }
@@ -214,7 +225,8 @@ impl ConstitutionV1 {
         payload.land().map_or(FIRST_VERSIONS, |it| self.block_versions(&it.resource.repository))
     }
 
-    /// `block` with the versions that follow those in force.
+    /// Returns `block` with the versions that its ratification must state. A version rises by one if its part differs
+    /// from the block in force. A new block gets 1 for both.
     pub fn with_next_versions(&self, block: BlockV1) -> BlockV1 {
         let old = self.block(&block.branch.repository, &block.name);
         let next = |version: u64, has_changed: bool| version.saturating_add(has_changed.into());
@@ -226,7 +238,7 @@ impl ConstitutionV1 {
         }
     }
 
-    /// The next constitution, with one block changed. The caller validates its checks.
+    /// The next constitution, with one block changed. The caller must validate the block's checks.
     pub fn after_block_change(&self, change: &BlockPayload) -> Result<ConstitutionV1, BadBlock> {
         let block = match change {
             BlockPayload::Ratify(block) => self.check_ratification(block).map(|()| block.clone())?,
@@ -259,7 +271,9 @@ impl ConstitutionV1 {
 }
 
 impl ProposalV1 {
-    /// What the envelope of a landing names as its block: the repository with both versions. `None` without blocks.
+    /// Returns the block id that the causal envelope of a landing states: a digest of the repository's name and both
+    /// expected versions. Returns `None` for other actions, and if the proposal expects a repository that never had a
+    /// block.
     pub fn block_id(&self) -> Option<Digest> {
         let versions = (self.expected_boundary_version, self.expected_contract_version);
         let land = self.payload.land().filter(|_| versions != FIRST_VERSIONS)?;

@@ -1,5 +1,8 @@
-//! Payloads with which one decision of persons does the work of several. Each belongs to an existing
-//! class of actions, so the registry keeps its digest.
+//! Payloads that bundle several changes into one decision of persons, such as a new subject together with its keys and
+//! its first grant.
+//!
+//! No payload here has an action class of its own. A new class would change the digest of the registry, the journal's
+//! table that classifies all actions.
 
 use minicbor::{Decode, Encode};
 
@@ -61,10 +64,10 @@ pub struct RenewalPayload {
     /// How many actions it may commit after the renewal.
     #[n(2)]
     pub budget: u64,
-    /// How many of them on one day.
+    /// How many of those actions it may commit on one day.
     #[n(3)]
     pub daily_budget_optional: Option<u64>,
-    /// Its new end.
+    /// The grant's new expiry.
     #[n(4)]
     pub expires_at: u64,
     /// Digest of the data that justifies the renewal.
@@ -106,8 +109,11 @@ pub struct RestoredGrant {
 }
 
 impl SubjectPayload {
-    /// The record that this change puts into force, unless it is a revocation. `enrolled` finds the present record of a
-    /// subject, so no proposer supplies the parts that stay.
+    /// Returns the subject's record as this change would put it into force. Returns `None` for a revocation, and if the
+    /// subject of a `Rescope` or `Readmit` is unknown.
+    ///
+    /// `enrolled` looks up a subject's present record. Those two changes copy all other fields from that record, so
+    /// that the proposer cannot alter them.
     pub fn record<'a>(
         &self,
         enrolled: impl FnOnce(&SubjectId) -> Option<&'a ClientIdentityV1>,
@@ -146,8 +152,8 @@ impl ActionPayload {
         None
     }
 
-    /// The actions of other classes that this action contains. A RED, rule or exclusion that
-    /// covers one of them covers the whole.
+    /// Returns the actions of other classes that this action bundles. A RED, rule or exclusion that covers one of these
+    /// parts covers the whole action.
     pub fn parts(&self) -> Vec<ActionPayload> {
         if let Some(next) = self.bundled_constitution() {
             return vec![ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution: next.clone() }))];
@@ -161,8 +167,10 @@ impl ActionPayload {
         keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it)))).collect()
     }
 
-    /// The subjects that get a grant or a voice by one of these payloads. They neither propose
-    /// nor approve it.
+    /// Returns the subjects that gain from an admission, a renewal or a restoration. They may neither propose nor
+    /// approve the action. If an admitted subject gets a grant, the person that it belongs to gains too.
+    ///
+    /// The target of an ordinary promotion is not listed, because the intent names it in a field of its own.
     pub fn beneficiaries(&self) -> Vec<&SubjectId> {
         if let Some(admit) = self.admit() {
             let has_grant = admit.grant_optional.is_some();
@@ -179,8 +187,9 @@ impl ActionPayload {
         }
     }
 
-    /// Whether persons decide the action in every mode: it is one of these payloads, or it contains
-    /// an admission. Builds below [`crate::limits::ADMISSION_LEVEL`] cannot read it.
+    /// Whether persons must decide the action in every mode. That holds, among others, for this module's payloads and
+    /// for every action that contains an admission. Builds below [`crate::limits::ADMISSION_LEVEL`] cannot read such an
+    /// action.
     pub fn needs_persons(&self) -> bool {
         match self {
             ActionPayload::GrantChange(change) => {

@@ -11,10 +11,11 @@ use crate::codec::Canonical;
 use crate::ids::Name;
 use crate::limits::CALL_PARAMETERS_MAX;
 
-/// How the URL of a realm begins whose gate is an effector. `host:port` follows.
+/// The prefix of a realm's URL if an effector, and not a git gate, guards the realm. The effector's `host:port`
+/// follows.
 pub const EFFECTOR_SCHEME: &str = "effector://";
 
-/// How the path of every resource begins that calls change.
+/// The prefix of the path of every resource that a call changes.
 pub const CALLS: &str = "calls/";
 
 /// One call of an effector's action.
@@ -75,11 +76,11 @@ pub struct CallPayload {
     pub call: CallV1,
 }
 
-/// What the program of a call has left.
+/// The result of the program that a call has run.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct CallResultV1 {
-    /// Its exit code. `None` after a signal, and for the tool of an MCP server.
+    /// Its exit code. `None` if a signal ended the program, or if the call ran a tool of an MCP server.
     #[n(0)]
     pub exit_code_optional: Option<u64>,
     /// SHA-256 of its output, as the proposer gets it.
@@ -100,6 +101,7 @@ impl CallV1 {
         found.map(|it| it.value.as_str())
     }
 
+    /// The head that a resource has after this call, if its head was `old` before.
     fn head_after(&self, old: &Bytes) -> Bytes {
         let parts: [&[u8]; 3] = [b"redlatch/v1/call-head\0", &old.to_canonical(), &self.to_canonical()];
         Bytes(Digest::of_parts(&parts).0.to_vec())
@@ -107,13 +109,15 @@ impl CallV1 {
 }
 
 impl CallPayload {
-    /// The call on a resource that has the head `old`.
+    /// Builds the payload of `call` on a resource whose present head is `old`.
     pub fn new(resource: ExternalResource, old: Bytes, call: CallV1) -> CallPayload {
         let new = call.head_after(&old);
         CallPayload { swap: SwapPayload { resource, old, new }, call }
     }
 
-    /// Whether the resource is one of calls, the new head follows from the call, and no name is invalid or repeated.
+    /// Whether the payload is well-formed. The resource's path must begin with `calls/`, and the new head must follow
+    /// from the call. The `!` arguments about repeats must be valid. The other arguments and the inputs must have valid
+    /// names, in strictly ascending order.
     pub fn is_valid(&self) -> bool {
         let are_valid = |names: Vec<&str>| {
             names.len() <= CALL_PARAMETERS_MAX
@@ -140,7 +144,9 @@ impl ActionPayload {
 }
 
 impl ConstitutionV1 {
-    /// Whether only persons decide this effect, whatever a grant says. Landings have named checks and protections instead.
+    /// Whether the constitution reserves this external effect for persons, so that they decide it whatever a grant
+    /// says.
+    /// A landing is never reserved: named checks and protected refs govern it instead.
     pub fn reserves(&self, payload: &ActionPayload) -> bool {
         let mut reserved = self.reserved_resources.iter();
         payload.class().is_external()
@@ -150,7 +156,7 @@ impl ConstitutionV1 {
 }
 
 impl RepositoryV1 {
-    /// `host:port` of the effector, if this is the realm of one.
+    /// `host:port` of the effector, if this record describes an effector's realm and not a git repository.
     pub fn effector_address(&self) -> Option<&str> {
         self.url.as_str().strip_prefix(EFFECTOR_SCHEME)
     }

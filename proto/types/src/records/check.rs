@@ -34,7 +34,7 @@ pub struct CheckV1 {
     /// Name of the check, unique in the repository.
     #[n(1)]
     pub name: Name,
-    /// Beginnings of the full names of the refs.
+    /// Prefixes of the full names of the refs on which a landing needs the check.
     #[n(2)]
     pub ref_prefixes: Vec<Text>,
     /// The command, for `/bin/sh`.
@@ -46,7 +46,8 @@ pub struct CheckV1 {
     /// The runners whose receipts count.
     #[n(5)]
     pub runners: Vec<SubjectId>,
-    /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes one.
+    /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes
+    /// such a file.
     /// From feature level 11 on, the list can end with the check's options, in this order: `/protection=WORD`,
     /// `/tries=NUMBER` and `/checkout=overlay`.
     #[n(6)]
@@ -64,7 +65,7 @@ pub struct CheckTermsV1 {
     /// The command that installs the dependencies. It runs before the check, and it may have the network.
     #[n(0)]
     pub setup_optional: Option<Text>,
-    /// Patterns of the files that the setup reads. Runners cache its result by their digests.
+    /// Patterns of the files that the setup reads. Runners cache the setup's result under the digests of these files.
     #[n(1)]
     pub dependency_paths: Vec<Text>,
     /// Patterns of the files and folders of the tests. Persons decide a landing that weakens them.
@@ -84,7 +85,7 @@ pub struct CheckTermsV1 {
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub hosts: Vec<Name>,
-    /// The same for the setup, which then has no other network.
+    /// The hosts that the setup may reach, in the same form. If any are listed, the setup has no other network access.
     #[n(7)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub setup_hosts: Vec<Name>,
@@ -101,12 +102,13 @@ impl CheckTermsV1 {
         !self.hosts.is_empty() || !self.setup_hosts.is_empty()
     }
 
-    /// Whether a listed host is longer than a name. That needs feature level 11.
+    /// Whether a listed host is too long for one `Name`, and so takes several entries. That needs feature level 11.
     pub fn has_long_hosts(&self) -> bool {
         endpoint::has_long(&self.hosts) || endpoint::has_long(&self.setup_hosts)
     }
 
-    /// Whether a result under these terms can have this traffic.
+    /// Whether a runner's result may report this network traffic. The terms must list hosts, the report must not be
+    /// empty, and every contacted host must be listed. The number of refused hosts is limited.
     pub fn permits(&self, traffic: &TrafficV1) -> bool {
         self.has_hosts()
             && !traffic.is_empty()
@@ -115,7 +117,7 @@ impl CheckTermsV1 {
     }
 }
 
-/// Why a check cannot be in a constitution.
+/// Why a check cannot be in a constitution. The comment of each variant names the field that is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadCheck {
     /// `ref_prefixes`.
@@ -142,7 +144,7 @@ pub enum BadCheck {
     /// The id in `ci_optional`.
     #[error("every workflow can write results with this id, so name the workflow instead")]
     SharedCi,
-    /// A term for the sandbox, together with `ci_optional`.
+    /// A command, a setup, hosts or LFS content, together with `ci_optional`. These need a runner's sandbox.
     #[error("the forge's CI runs it, so it cannot have its own command, setup, hosts or LFS content")]
     CiCommand,
     /// `defining_paths`, together with `ci_optional`.
@@ -163,7 +165,7 @@ pub enum BadCheck {
 }
 
 impl CheckV1 {
-    /// Digest of the definition. A receipt binds it.
+    /// Digest of the definition. A runner's receipt states it.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
@@ -174,8 +176,8 @@ impl CheckV1 {
         self.repository == branch.repository && prefixes.any(|it| branch.reference.as_str().starts_with(it.as_str()))
     }
 
-    /// The first of `paths` that is a defining path, or lies in one. Letter case is ignored, because some programs and
-    /// file systems ignore it.
+    /// The first of `paths` that is a defining path, or lies in a folder that is one. Letter case is ignored, because
+    /// some programs and file systems ignore it.
     pub fn first_defining<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
         let is_defining = path_matcher(&self.defining_patterns());
         paths.into_iter().find(|it| is_defining(it))
@@ -212,6 +214,8 @@ impl CheckV1 {
         }
     }
 
+    /// Whether the options are the last entries of `defining_paths`, exactly as `CheckOptions::entries` writes them,
+    /// and the tries are within their limit. A check that the forge's CI runs may have no option that needs a sandbox.
     fn has_valid_options(&self) -> bool {
         let options = self.options();
         let needs_sandbox = options.protection != TestProtection::Paths || options.allows_overlay;
@@ -222,9 +226,9 @@ impl CheckV1 {
     }
 }
 
-/// Whether the entries are those of a few hosts.
+/// Whether the entries form at most `CHECK_HOSTS_MAX` valid hosts, and no entry is left over.
 fn are_hosts(entries: &[Name]) -> bool {
-    // Bounds the work of reading them.
+    // Refuse an overlong list before reading it, to limit the work.
     if entries.len() > CHECK_HOSTS_MAX * endpoint::ENTRIES_MAX {
         return false;
     }
@@ -234,8 +238,8 @@ fn are_hosts(entries: &[Name]) -> bool {
         && hosts.iter().flatten().map(|it| it.entries().len()).sum::<usize>() == entries.len()
 }
 
-/// Tells whether a path matches one of the patterns, or lies in a folder that does, in any letter case. A pattern that
-/// cannot be read matches every path.
+/// Returns a function that tells whether a path matches one of the patterns, or lies in a folder that does. Letter case
+/// is ignored. An invalid pattern matches every path.
 pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     let texts = patterns.iter().map(|it| it.as_str().to_lowercase());
     let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
@@ -249,7 +253,7 @@ pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     }
 }
 
-/// The protected branch that a new branch has left, and its head.
+/// The protected branch from which a new branch starts, and the head of that protected branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BaseV1 {
@@ -262,7 +266,8 @@ pub struct BaseV1 {
 }
 
 impl LandPayload {
-    /// The commit with which the candidate is compared: the old head, or else the head of `base`. Empty without both.
+    /// The commit with which the candidate is compared: the head of `base` if a new branch starts there, and otherwise
+    /// the ref's old head. Empty for a new ref without a base.
     pub fn base_commit<'a>(&'a self, base: Option<&'a BaseV1>) -> &'a Bytes {
         base.map_or(&self.old, |it| &it.head)
     }
@@ -275,7 +280,7 @@ pub struct CheckRequestV1 {
     /// The landing.
     #[n(0)]
     pub land: LandPayload,
-    /// Where a new branch begins.
+    /// If the landing creates a branch: the protected branch from which it starts.
     #[n(1)]
     pub base_optional: Option<BaseV1>,
     /// Digest of the check's definition.
@@ -334,20 +339,22 @@ pub struct CheckedV1 {
     /// Full object id of the commit with which the runner compared the candidate. Empty for the empty tree.
     #[n(1)]
     pub base_commit: Bytes,
-    /// Whether a defining path differs between the two, or something else that defines the check.
+    /// Whether the candidate changes a defining path, or something else that defines the check.
     #[n(2)]
     pub is_redefined: bool,
-    /// Event id of the request, so that the result of one try cannot answer another one.
+    /// Event id of the request, so that the result of one try cannot be used for another try.
     #[n(3)]
     pub request_id: EventId,
     /// The scope of each block of the job, in the job's order. Not encoded if empty.
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockScopeV1>,
-    /// Present if the check has passed, and [`CheckV1::changed_tests`] has a digest for the two commits.
+    /// What the runner has found about the base's tests. Present if the check has passed, and the candidate changes a
+    /// file that can contain tests: see [`CheckV1::changed_tests`].
     #[n(5)]
     pub old_tests_optional: Option<Box<OldTestsV1>>,
-    /// Present if a command or a setup of the job has asked the runner's proxy for a host.
+    /// The contacted and the refused hosts. Present if a command or a setup of the job has asked the runner's proxy for
+    /// a host.
     #[n(6)]
     pub traffic_optional: Option<Box<TrafficV1>>,
 }

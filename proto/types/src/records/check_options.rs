@@ -1,8 +1,10 @@
-//! The options of a named check from feature level 11 on: how it protects its tests, its tries, and its checkout.
+//! The options of a named check from feature level 11 on: how the check protects its tests, how often it may be tried,
+//! and whether it may run on an overlay of the checkout.
 //!
 //! Released programs build [`CheckV1`], so it cannot get new members. Each option is therefore an entry of its defining
-//! paths, such as `/tries=3`. No pattern begins with a slash. An older runner takes such an entry for a pattern that
-//! matches every path, so persons decide all that it passes.
+//! paths, such as `/tries=3`. No valid pattern begins with a slash, so the two cannot be confused. An older runner
+//! reads such an entry as an invalid pattern, which matches every path. So persons decide every landing that passes on
+//! that runner.
 
 use std::fmt;
 
@@ -33,7 +35,8 @@ words! {
 pub struct CheckOptions {
     /// How the check protects its tests.
     pub protection: TestProtection,
-    /// How often the check may run for one tree before persons decide. `None`: tries are neither made nor counted.
+    /// How often the check may run for one tree before persons decide. With `None`, the check is not retried and its
+    /// failures are not counted.
     pub tries: Option<u8>,
     /// Whether a runner may give the command an overlay of the checkout in place of a copy.
     pub allows_overlay: bool,
@@ -54,7 +57,7 @@ impl CheckOptions {
         CheckOptions { allows_overlay, ..self }
     }
 
-    /// The options among the defining paths of a check.
+    /// Reads the options from the defining paths of a check. Ignores all other entries.
     pub fn among<'a>(paths: impl IntoIterator<Item = &'a str>) -> CheckOptions {
         let mut options = CheckOptions::NONE;
         for path in paths {
@@ -69,12 +72,13 @@ impl CheckOptions {
         options
     }
 
-    /// Whether an entry of the defining paths is an option, and no pattern.
+    /// Whether an entry of the defining paths is an option rather than a pattern.
     pub fn is_entry(path: &str) -> bool {
         path.starts_with(PROTECTION_KEY) || path.starts_with(TRIES_KEY) || path == OVERLAY_ENTRY
     }
 
-    /// The entries with which the defining paths of a check end.
+    /// Returns the entries that store these options at the end of a check's defining paths. A default value has no
+    /// entry.
     pub fn entries(self) -> Vec<String> {
         let protection = Some(self.protection).filter(|it| *it != TestProtection::Paths);
         let protection = protection.map(|it| format!("{PROTECTION_KEY}{it}"));
@@ -85,7 +89,8 @@ impl CheckOptions {
 }
 
 impl TestProtection {
-    /// What this protection sends to persons, besides a change of the defining paths and test files.
+    /// Describes for people what this level protects, besides the defining paths and the test files. Persons decide a
+    /// landing that weakens something protected.
     pub fn meaning(self) -> &'static str {
         match self {
             TestProtection::Paths => "only its listed paths are protected",

@@ -1,7 +1,8 @@
 //! Whether an organism runs on one server, and what its root allows.
 //!
-//! Released records get no new members. So the kernel's name has these terms as marks, separated by dots:
-//! `redlatch-kernel-1.one-server.served-passkeys`.
+//! The *class* says whether the parties share one server or run on separate servers. An *allowance* is a permission
+//! that only the root can give. Both belong to the safety kernel, but released records get no new members. So they are
+//! stored as *marks* in the kernel's name, separated by dots: `redlatch-kernel-1.one-server.served-passkeys`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,7 +22,8 @@ pub const KERNEL_NAME: &str = "redlatch-kernel-1";
 pub const ONE_SERVER_DOMAIN: &str = "one-server";
 
 const ONE_SERVER_MARK: &str = "one-server";
-/// A position follows this mark.
+/// Marks an organism that has *grown*: it has moved from one server to separate servers. The position of the first leaf
+/// on separate servers follows this prefix.
 const GROWTH_MARK: &str = "grown-at-";
 
 words! {
@@ -50,7 +52,8 @@ impl SafetyKernelV1 {
         if self.is_one_server() { OrganismClass::OneServer } else { OrganismClass::SeparateServers }
     }
 
-    /// Whether all parties share one server. Earlier releases accept any name, but never this floor.
+    /// Whether all parties share one server. The mark alone is not enough, because earlier releases accept a kernel
+    /// with any name. But they never accept a minimum of one failure domain.
     pub fn is_one_server(&self) -> bool {
         self.minimum_failure_domains == 1 && self.marks().any(|it| it == ONE_SERVER_MARK)
     }
@@ -71,7 +74,8 @@ impl SafetyKernelV1 {
         self.implies(allowance) || self.marks().any(|it| it == allowance.word())
     }
 
-    /// Gives or removes an allowance. Separate servers keep [`Allowance::AgentsAlone`].
+    /// Gives or removes an allowance. On separate servers, [`Allowance::AgentsAlone`] always holds and cannot be
+    /// removed.
     pub fn set_allowance(&mut self, allowance: Allowance, is_allowed: bool) {
         let mut allowances = self.allowances();
         allowances.retain(|it| *it != allowance);
@@ -85,6 +89,7 @@ impl SafetyKernelV1 {
         self.set_marks(None, allowances);
     }
 
+    /// Whether the allowance holds without a mark. On separate servers, agents can always earn the right to act alone.
     fn implies(&self, allowance: Allowance) -> bool {
         allowance == Allowance::AgentsAlone && self.minimum_failure_domains >= FAILURE_DOMAINS_MIN
     }
@@ -97,7 +102,8 @@ impl SafetyKernelV1 {
         self.kernel_id.as_str().split('.').skip(1)
     }
 
-    /// Writes the name for the present floor of failure domains.
+    /// Rebuilds the kernel's name from its marks. The mark for one server follows from `minimum_failure_domains`, so
+    /// the caller must set that field first. An implied allowance gets no mark.
     fn set_marks(&mut self, grown_at: Option<u64>, allowances: &[Allowance]) {
         let mut parts = vec![KERNEL_NAME.to_owned()];
         if self.minimum_failure_domains < FAILURE_DOMAINS_MIN {
@@ -112,8 +118,8 @@ impl SafetyKernelV1 {
 }
 
 impl RootActV1 {
-    /// Makes this recovery the move from one server to separate servers. The allowances stay. An act without a recovery
-    /// does not change.
+    /// Changes the act's kernel so that this recovery moves the organism from one server to separate servers. The
+    /// allowances stay. Does nothing if the act is not a recovery.
     pub fn grow(&mut self) {
         let Some(recovery) = &self.recovery_optional else {
             return;

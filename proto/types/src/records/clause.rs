@@ -13,7 +13,7 @@ use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::Name;
 
-/// One clause. An empty list allows nothing.
+/// One policy clause. If any of its lists is empty, the clause allows nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PolicyClauseV1 {
@@ -67,7 +67,7 @@ pub struct PolicyDecisionV1 {
     /// Digest of evidence, rollout and rollback. Equals the intent's.
     #[n(7)]
     pub metric_evidence_rollout_rollback_digest: Digest,
-    /// When the decision expires: together with the verdict.
+    /// When the decision expires: at the same time as the sentinel's GREEN.
     #[n(8)]
     pub expires_at: u64,
 }

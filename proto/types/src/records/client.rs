@@ -1,5 +1,5 @@
-//! What a client sends: a payload, and a signed *causal envelope*: a header that says who acts, and
-//! which event caused the command.
+//! What a client sends: a payload, such as a proposal, and a signed *causal envelope*. The envelope is a header that
+//! says who acts, and which event caused the command.
 
 use minicbor::{Decode, Encode};
 
@@ -58,14 +58,13 @@ pub struct CausalEnvelopeV1 {
     /// Capability used. A client must not set it. PREPARE names the capability.
     #[n(12)]
     pub capability_id_optional: Option<CapabilityId>,
-    /// Mission head that the event was based on. Must not be set, because the journal keeps no
-    /// mission letters yet.
+    /// Mission head that the event was based on. Must not be set, because the journal has nothing to compare it with.
     #[n(13)]
     pub mission_head_id_optional: Option<Digest>,
     /// The delegation, as in the payload.
     #[n(14)]
     pub delegation_id_optional: Option<Digest>,
-    /// The blocks of a landing: [`ProposalV1::block_id`].
+    /// For a landing: a digest of the repository and of its blocks' expected versions. See [`ProposalV1::block_id`].
     #[n(15)]
     pub block_id_optional: Option<Digest>,
     /// The receipt that the event is about. Must not be set, because no command acts on a receipt
@@ -163,27 +162,29 @@ pub struct ProposalV1 {
     /// How the request arrived.
     #[n(14)]
     pub ingress: Ingress,
-    /// `true` if persons are to decide a landing that no grant reaches.
+    /// `true` asks persons to decide the landing if no grant covers it.
     #[n(15)]
     pub asks_persons_optional: Option<bool>,
-    /// Where the new branch of a landing begins.
+    /// If a landing creates a branch: the protected branch from which it starts.
     #[n(16)]
     pub base_optional: Option<BaseV1>,
-    /// The named checks without which persons are to decide a landing, ascending. Not encoded if empty.
+    /// The named checks that the proposer asks to skip, ascending. Persons then decide the landing. Not encoded if
+    /// empty.
     #[n(17)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub waived_checks: Vec<Name>,
     /// The pull request that a landing is for.
     #[n(18)]
     pub pull_request_optional: Option<PullRequestV1>,
-    /// What a landing brings. Without it, persons decide in a repository with a declined landing.
+    /// The commits and trees that a landing adds to the branch. If the list is missing and a landing in this repository
+    /// was declined before, persons decide.
     #[n(19)]
     pub contents_optional: Option<Box<super::ContentsV1>>,
 }
 
 impl ProposalV1 {
-    /// A proposal from the command line that expects a new resource and no blocks. It names no grant, executor or
-    /// evidence.
+    /// Builds a proposal with defaults for all other fields. It comes from the command line, expects version 0 of its
+    /// resource and no blocks, and names no grant, executor or evidence.
     pub fn new(
         audience: Name,
         payload: ActionPayload,

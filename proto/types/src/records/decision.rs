@@ -18,7 +18,7 @@ pub struct AgentQuorumDecisionV1 {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
-    /// The subject that carries out the action. A quorum decides only actions with one.
+    /// The subject that carries out the action. A quorum decides only actions that have an executor.
     #[n(1)]
     pub executor_subject_id: SubjectId,
     /// The four voters of the roster, ascending.
@@ -60,11 +60,11 @@ pub struct AgentQuorumDecisionV1 {
     /// Epoch of the key that signs the decision.
     #[n(14)]
     pub quorum_key_epoch: KeyEpoch,
-    /// When the decision expires: together with the verdict.
+    /// When the decision expires: at the same time as the sentinel's GREEN.
     #[n(15)]
     pub expires_at: u64,
-    /// The three verifiers whose shares make the group's signature, ascending. Each of them signs
-    /// only a record that names it, so no other share fits.
+    /// The three verifiers whose shares make the group's signature, ascending. A verifier signs
+    /// only a decision that lists it here, so the share of any other verifier cannot be used.
     #[n(16)]
     pub signers: Vec<VerifierId>,
     /// Seals of the sheet whose votes were not opened for this decision, ascending by voter. Each
@@ -103,7 +103,7 @@ pub struct AuthorityDecisionV1 {
     /// Digest of metrics, evidence, rollout and rollback.
     #[n(7)]
     pub metric_evidence_rollout_rollback_digest: Digest,
-    /// The label for what the decision ratifies.
+    /// Says which authority has ratified the action.
     #[n(8)]
     pub label: RatificationLabel,
     /// When the decision expires.

@@ -1,4 +1,10 @@
-//! What a landing brings, and how it relates to work that persons have refused.
+//! The *contents* of a landing: the commits, trees and changed lines that it adds to a branch. The journal compares
+//! them with *refused work*, which a person has declined or removed from the queue, or which a stop has rolled back. If
+//! they match, persons decide the landing.
+//!
+//! Released programs build `ContentsV1`, so it cannot get new members. Its list of ancestors therefore has up to three
+//! sections, in this order: the object ids, one tagged element with the owner rules that the landing touches, and one
+//! tagged element with the changed lines.
 
 use std::fmt;
 
@@ -11,13 +17,15 @@ use crate::codec::Canonical;
 use crate::ids::{IntentDigest, SubjectId};
 use crate::limits::{CHANGED_FILES_MAX, CHANGED_LINES_MAX};
 
-/// Marks the element of a list of ancestors that holds the changed lines. It is longer than any id.
+/// Marks the element of a list of ancestors that holds the changed lines. The tag is longer than any object id, so no
+/// id can be mistaken for that element.
 const LINES_TAG: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
-/// Marks the element that lists the touched rules about owners. It follows the ids, and precedes the lines.
+/// Marks the element that lists the owner rules that the landing touches. That element follows the ids, and precedes
+/// the lines.
 const OWNED_TAG: &[u8] = b"redlatch/v1/owned-paths-of-a-landing\0";
 
-/// The git objects that a landing brings. The journal cannot read git, so the proposer lists them. The gate compares the
-/// list with the repository before it moves a ref without persons.
+/// The git objects that a landing adds to its branch. The journal cannot read git, so the proposer lists them. The gate
+/// compares the list with the repository before it moves a ref without persons.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ContentsV1 {
@@ -26,45 +34,50 @@ pub struct ContentsV1 {
     pub tree: Bytes,
     /// The ids of the candidate's ancestors that are new to the branch, and of their trees. `None` if the proposer
     /// cannot list them all. From feature level 11 on, the last element can be a tag followed by an encoded
-    /// `ChangedLinesV1`. Another tagged element after the ids can list the touched rules about owners.
+    /// `ChangedLinesV1`. Another tagged element after the ids can list the owner rules that the landing touches.
     #[n(1)]
     pub ancestors_optional: Option<Vec<Bytes>>,
-    /// The commit that the proposer has rebased to make the candidate. A decline of the landing also binds that one.
+    /// The commit that the proposer has rebased to make the candidate. If the landing is declined, that commit counts
+    /// as declined too.
     #[n(2)]
     pub rebased_from_optional: Option<Bytes>,
 }
 
 impl ContentsV1 {
-    /// The most ancestors that a proposal lists. Each one has two ids.
+    /// The most ancestors that a proposal lists. Each ancestor takes two ids: its commit and its tree.
     pub const ANCESTORS_MAX: usize = 256;
 
-    /// Whether this statement names every object of `actual`. A statement without ancestors names too few.
+    /// Whether these stated contents have the same tree as `actual`, and list every element of its ancestors. Returns
+    /// `false` if either side lacks the list of ancestors.
     pub fn covers(&self, actual: &ContentsV1) -> bool {
         let lists = self.ancestors_optional.as_ref().zip(actual.ancestors_optional.as_ref());
         self.tree == actual.tree && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
     }
 
-    /// The listed ancestors: each commit and then its tree, the newest commit first.
+    /// The ids of the listed ancestors, without the tagged elements: each commit and then its tree, the newest commit
+    /// first.
     pub fn ancestor_ids(&self) -> Option<&[Bytes]> {
         let listed = self.without_lines()?;
         listed.get(..listed.len() - usize::from(self.owned_list().is_some()))
     }
 
-    /// The encoded list of the touched rules about owners. [`PathRules::listed_in`] reads it.
+    /// The encoded list of the owner rules that the landing touches, if there is such a list. [`PathRules::listed_in`]
+    /// reads it.
     pub fn owned_list(&self) -> Option<&[u8]> {
         self.without_lines()?.last()?.0.strip_prefix(OWNED_TAG)
     }
 
-    /// Lists the rules that these changed paths touch, if the ancestors are known.
+    /// Adds the list of the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
     #[must_use]
     pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> ContentsV1 {
-        let ids = self.ancestor_ids().unwrap_or_default().len();
+        let id_count = self.ancestor_ids().unwrap_or_default().len();
         if let Some(ancestors) = &mut self.ancestors_optional {
-            ancestors.insert(ids, Bytes([OWNED_TAG, &rules.list(changed)].concat()));
+            ancestors.insert(id_count, Bytes([OWNED_TAG, &rules.list(changed)].concat()));
         }
         self
     }
 
+    /// The list of ancestors, without the element that holds the changed lines.
     fn without_lines(&self) -> Option<&[Bytes]> {
         let listed = self.ancestors_optional.as_deref()?;
         Some(match listed.split_last() {
@@ -79,8 +92,8 @@ impl ContentsV1 {
         ChangedLinesV1::from_canonical(encoded).ok().filter(ChangedLinesV1::is_within_limits)
     }
 
-    /// Adds the changed lines, if both they and the ancestors are known. They are no member of their own, because
-    /// released programs build this record.
+    /// Adds the changed lines, if both they and the ancestors are known. They are appended to the ancestors, because
+    /// released programs build this record, and so it cannot get a new member.
     #[must_use]
     pub fn with_lines(mut self, lines: Option<&ChangedLinesV1>) -> ContentsV1 {
         if let Some((ancestors, lines)) = self.ancestors_optional.as_mut().zip(lines) {
@@ -133,17 +146,17 @@ words! {
         1 Commit "commit",
         /// It has another commit with the same tree.
         2 Tree "tree",
-        /// It brings an ancestor with the same commit or tree.
+        /// It contains an ancestor with the same commit or tree.
         3 Ancestor "ancestor",
         /// It is for the same step of a mission.
         4 Step "step",
-        /// It does not list all that it brings, so the journal cannot compare.
+        /// It does not list all its commits, so the journal cannot compare.
         5 Unknown "unknown",
         /// It changes mostly the same lines in a file.
         6 Lines "lines",
-        /// It brings work that a person has taken out of the queue.
+        /// It contains work that a person has taken out of the queue.
         7 Removed "removed",
-        /// It brings work that a stop has undone.
+        /// It contains work that a stop has undone.
         8 Undone "undone",
         /// It does not list all its commits and lines, so the journal cannot compare.
         9 Unlisted "unlisted",
@@ -170,7 +183,7 @@ pub struct DeclinerV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct EarlierDeclineV1 {
-    /// What the landings share.
+    /// How the landing relates to the refused work.
     #[n(0)]
     pub relation: DeclineRelation,
     /// The decline. `None` if it is so old that the state keeps only a fingerprint of it.
@@ -186,7 +199,8 @@ const NOT_UNDONE: &str = "but the branch still has that work. This landing close
                           reverts that work, or if you want to keep that work";
 
 impl EarlierDeclineV1 {
-    /// The undone intent whose failed rollback this landing closes, once it has taken effect.
+    /// If a stop has ordered the rollback of an intent and the branch still has that work, returns that intent. Once
+    /// this landing takes effect, it closes the rollback order.
     pub fn closed_rollback(&self) -> Option<IntentDigest> {
         let decliner = self.decliner_optional.as_ref().filter(|_| self.relation == DeclineRelation::NotUndone);
         decliner.map(|it| it.intent_digest)

@@ -64,7 +64,7 @@ pub struct EffectOutcomeV1 {
     /// Details for people.
     #[n(5)]
     pub detail: Text,
-    /// What the program of a call has left, if the effector has seen it end.
+    /// For a call: the result of its program, if the effector has seen the program end.
     #[n(6)]
     pub result_optional: Option<CallResultV1>,
 }

@@ -1,4 +1,8 @@
-//! The evidence rule: what a higher tier, a higher mode and a release must show.
+//! The evidence rule: the track record that a higher tier or a higher mode needs, and the tests that a release needs.
+//!
+//! A *case* is an action that persons have decided. A *cohort* selects cases by subject, action, risk and resource. A
+//! *measurement* is a runner's count of a cohort's cases and errors. A *spec* gives the numbers that a measurement must
+//! reach.
 //!
 //! ```text
 //!   persons ──EvidenceRuleV1──▶ constitution
@@ -33,12 +37,12 @@ words! {
     CaseRole {
         /// A case is an action of the subject that persons have decided.
         1 Agent "agent",
-        /// A case is a sealed verdict of the subject, beside the persons' decision.
+        /// A case is a verdict that the subject has sealed before persons decided. It is compared with their decision.
         2 Reviewer "reviewer",
     }
 }
 
-/// The numbers that a subject must reach. After any change the cases begin again.
+/// The numbers that a subject must reach. After any change of these numbers, the counting of cases starts again.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct MetricSpecV1 {
@@ -54,10 +58,11 @@ pub struct MetricSpecV1 {
     /// The one-sided 95% upper bound of the error rate must be below this, in parts per million.
     #[n(3)]
     pub error_ppm_max: u64,
-    /// How long an effect must stand before it is a case. An error counts at once, and at any later time.
+    /// The reversal window: how long an effect must remain without a rollback before it counts as a case. An error
+    /// counts as soon as it is found, however late that is.
     #[n(4)]
     pub reversal_seconds: u64,
-    /// How long a measurement counts.
+    /// How long a measurement stays valid.
     #[n(5)]
     pub valid_seconds: u64,
 }
@@ -66,7 +71,7 @@ pub struct MetricSpecV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct EvidenceRuleV1 {
-    /// The runners that measure. A measurement needs two, of different persons.
+    /// The runners that measure. A measurement needs two runners that belong to different persons.
     #[n(0)]
     pub runners: Vec<SubjectId>,
     /// What an agent must reach.
@@ -84,7 +89,7 @@ pub struct EvidenceRuleV1 {
     /// How many actions a grant allows at first, after it has risen to A3 or above.
     #[n(5)]
     pub canary_actions: u64,
-    /// How long these actions must stand without an error before the whole budget applies.
+    /// How long those first actions must remain without an error before the grant's whole budget applies.
     #[n(6)]
     pub canary_seconds: u64,
     /// The shortest time from the proposal of a higher mode to its activation.
@@ -135,7 +140,7 @@ pub struct CaseCountsV1 {
     /// The cases that touch a block of high risk.
     #[n(3)]
     pub high_risk: u64,
-    /// Actions that are no cases yet, because their reversal window is open or their verdict is sealed.
+    /// Actions that are not cases yet, because their reversal window is open or their verdict is still sealed.
     #[n(4)]
     pub pending: u64,
     /// An agent's latest actions, including those that no person has decided.
@@ -146,7 +151,7 @@ pub struct CaseCountsV1 {
     pub recent_errors: u64,
 }
 
-/// What a runner has counted in the journal. It follows from the leaves before its request.
+/// What a runner has counted in the journal. The counts depend only on the leaves before the request to measure.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct MeasurementV1 {
@@ -159,7 +164,8 @@ pub struct MeasurementV1 {
     /// Event id of the request.
     #[n(2)]
     pub request_id: EventId,
-    /// Position of the leaf that has ratified the spec, or of the agent's last demotion if that is later.
+    /// Where the counting starts: the position of the leaf that has ratified the spec, or of the agent's last demotion
+    /// if that is later.
     #[n(3)]
     pub first_leaf: u64,
     /// Size and root of the journal before the request.
@@ -168,7 +174,7 @@ pub struct MeasurementV1 {
     /// The counts for each of [`CohortV1::parts`].
     #[n(5)]
     pub counts: Vec<CaseCountsV1>,
-    /// State time from which it no longer counts.
+    /// State time at which the measurement expires.
     #[n(6)]
     pub expires_at: u64,
 }
@@ -202,13 +208,13 @@ pub enum EvidenceActV1 {
     /// A person says that this action of this agent was wrong, and why.
     #[n(3)]
     MarkWrong(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
-    /// A reviewer records [`ReviewV1::seal`] of a landing, before any person has answered.
+    /// A reviewer records the seal of its verdict on a landing ([`ReviewV1::seal`]), before any person has answered.
     #[n(4)]
     Seal(#[n(0)] IntentDigest, #[n(1)] Digest),
-    /// The reviewer shows that verdict after the decision, with the salt.
+    /// After the decision, the reviewer reveals the sealed verdict and the seal's salt.
     #[n(5)]
     Reveal(#[n(0)] IntentDigest, #[n(1)] ReviewV1, #[n(2)] Digest),
-    /// A runner reports a gate of this mission's release.
+    /// A runner reports the result of a gate of this mission's release.
     #[n(6)]
     Gate(#[n(0)] MissionNumber, #[n(1)] Box<GateReceiptV1>),
     /// A reviewer has judged this mission's release, whose manifest has this digest.
@@ -220,12 +226,13 @@ pub enum EvidenceActV1 {
     /// A runner has built the artifacts of this manifest, which also names the provenance.
     #[n(9)]
     Build(#[n(0)] Box<ManifestV1>),
-    /// A runner has failed to build this order, or has got other bytes: the reason, and the digest of the log.
+    /// A runner has failed to build this order, or its build has produced different bytes. Contains the reason and the
+    /// digest of the log.
     #[n(10)]
     FailBuild(#[n(0)] Digest, #[n(1)] Text, #[n(2)] Digest),
 }
 
-/// Why a constitution cannot have an evidence rule.
+/// Why an evidence rule is invalid. The comment of each variant names the field that is at fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadRule {
     /// `runners` or `reviewers`.
@@ -271,7 +278,7 @@ impl MetricSpecV1 {
         Digest::of(&self.to_canonical())
     }
 
-    /// The end of a measurement that was requested at this state time.
+    /// The expiry of a measurement that was requested at this state time.
     pub fn expiry(&self, requested_at: u64) -> u64 {
         requested_at.saturating_add(self.valid_seconds.saturating_mul(1_000))
     }
@@ -302,7 +309,7 @@ impl EvidenceRuleV1 {
         }
     }
 
-    /// Whether the rule relies on this subject's key.
+    /// Whether the rule or one of its releases lists this subject as a runner or reviewer, and so relies on its key.
     pub fn lists(&self, subject: &SubjectId) -> bool {
         let of_releases = self.releases.iter().flat_map(|it| [&it.runners, &it.reviewers]);
         of_releases.chain([&self.runners, &self.reviewers]).any(|it| it.contains(subject))
@@ -314,26 +321,26 @@ impl EvidenceRuleV1 {
             ensure(parties.is_empty() || is_set(parties, RUN_PARTIES_MAX), BadRule::Parties)?;
         }
         for spec in [&self.agent_spec, &self.reviewer_spec] {
-            let are_counts = spec.cases_min <= CASES_MAX
+            let are_counts_valid = spec.cases_min <= CASES_MAX
                 && (1..=spec.cases_min).contains(&spec.approvals_min)
                 && spec.high_risk_min <= spec.cases_min;
-            ensure(are_counts, BadRule::Counts)?;
+            ensure(are_counts_valid, BadRule::Counts)?;
             ensure((1..MILLION).contains(&spec.error_ppm_max), BadRule::Bound)?;
             let longest = spec.valid_seconds.max(spec.reversal_seconds).max(self.canary_seconds);
             ensure(longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds, BadRule::Times)?;
         }
         ensure(self.canary_actions > 0, BadRule::Canary)?;
         let is_listed = |name: &Name| self.releases.iter().any(|it| it.name == *name);
-        let are_releases = self.releases.len() <= RELEASES_MAX
+        let are_releases_valid = self.releases.len() <= RELEASES_MAX
             && self.releases.is_sorted_by(|a, b| a.name < b.name)
             && self.mode_release_optional.iter().all(is_listed);
-        ensure(are_releases, BadRule::Releases)?;
+        ensure(are_releases_valid, BadRule::Releases)?;
         Ok(self.releases.iter().try_for_each(ReleaseTermsV1::validate)?)
     }
 }
 
 impl CohortV1 {
-    /// The cohort of a grant. It has neither tier nor mode, so one set of cases serves them all.
+    /// The cohort of a grant. A cohort has neither a tier nor a mode, so the same cases count for every tier and mode.
     pub fn of_grant(grant: &AutonomyGrantV1) -> CohortV1 {
         CohortV1 {
             subject_id: grant.subject_id.clone(),
@@ -356,7 +363,8 @@ impl CohortV1 {
         }
     }
 
-    /// Each action with each set of resources. Every part needs cases of its own.
+    /// Returns the cohort's *parts*: each action class paired with each set of resources. Every part needs cases of its
+    /// own.
     pub fn parts(&self) -> impl Iterator<Item = (ActionClass, &ResourceScope)> {
         self.action_classes.iter().flat_map(|action| self.resources.iter().map(move |it| (*action, it)))
     }
@@ -385,13 +393,15 @@ impl EvidenceActV1 {
 }
 
 impl SovereignActionIntentV1 {
-    /// The candidate that the action promotes. The journal has found its gates and its review passed.
+    /// The manifest of the release candidate that the action promotes, or `None` if it promotes none. At the freeze,
+    /// the journal has checked that the candidate passed its gates and its review.
     pub fn promoted_manifest(&self) -> Option<&ManifestV1> {
         let manifest = self.measured_optional.as_ref()?.manifest_optional.as_ref();
         manifest.filter(|_| self.action == ActionClass::ReleasePromote)
     }
 
-    /// The agent for which the action counts. The holder of a grant answers for its delegates.
+    /// The agent in whose track record the action counts. If persons decide, that is the caller. Otherwise it is the
+    /// holder of the grant, who is responsible for the subjects to which it delegates the grant.
     pub fn measured_subject(&self) -> &SubjectId {
         if self.required_authority_variant == AuthorityVariant::Human {
             &self.caller_subject_id

@@ -12,7 +12,7 @@ use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, KeyEpoch, Name, VerifierId};
 
-/// The first word of a finding's last sentence, if its evaluator objects to nothing but the size of a change.
+/// An evaluator that objects only to the size of a change begins its last sentence with this word and a colon.
 pub const SIZE_FINDING: &str = "size";
 
 /// The result of one evaluator.

@@ -1,4 +1,6 @@
-//! What persons have decided about the pull requests of a repository, and the account that asks for a landing there.
+//! Landings that are requested on a *forge*, such as GitHub, by a comment or a label on a pull request. The
+//! constitution's forge rules map each account there to the subject in whose name it asks. The *asker* is the account
+//! that has asked.
 
 use std::fmt;
 
@@ -12,7 +14,8 @@ use crate::bytes::Digest;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
 
-/// What separates the name of an account from the digest of a commit message. No forge allows it in a name.
+/// In `AskerV1::account`, this text separates the account's name from the digest of the requested commit message. No
+/// forge allows it in a name.
 const MESSAGE_MARK: &str = "; commit message ";
 
 /// The rules for the pull requests of one repository. They are a part of the constitution.
@@ -22,13 +25,13 @@ pub struct ForgeRulesV1 {
     /// The repository.
     #[n(0)]
     pub repository: Name,
-    /// Ids of accounts on the forge, ascending, each with the subject as which it asks.
+    /// Ids of accounts on the forge, ascending, each with the subject in whose name the account asks for landings.
     #[n(1)]
     pub accounts: Vec<(u64, SubjectId)>,
-    /// The subject in whose name any other account that may write asks. Persons decide these landings.
+    /// The subject that is used for all other accounts with write access. Persons decide these landings.
     #[n(2)]
     pub others_optional: Option<SubjectId>,
-    /// How many approvals a pull request needs on the forge, besides the decision.
+    /// How many approvals a pull request needs on the forge, in addition to redlatch's own decision.
     #[n(3)]
     pub approvals: u32,
 }
@@ -41,7 +44,8 @@ impl ForgeRulesV1 {
             && self.approvals <= FORGE_APPROVALS_MAX
     }
 
-    /// The subject as which an account asks, and whether the rules name that account.
+    /// Returns the subject in whose name an account asks, and whether the rules list that account. Returns `None` if
+    /// the account is not listed and the rules have no subject for other accounts.
     pub fn subject_of(&self, account_id: u64) -> Option<(&SubjectId, bool)> {
         match self.accounts.iter().find(|(id, _)| *id == account_id) {
             Some((_, subject)) => Some((subject, true)),
@@ -73,7 +77,7 @@ pub struct AskerV1 {
     /// Its name, for people. From feature level 11 on, the digest of the requested commit message can follow.
     #[n(1)]
     pub account: Text,
-    /// The subject as which it asks.
+    /// The subject in whose name the account asks.
     #[n(2)]
     pub subject_id: SubjectId,
     /// Whether the rules name the account. Otherwise persons decide.
@@ -88,7 +92,7 @@ pub struct AskerV1 {
 }
 
 impl AskerV1 {
-    /// The same account, asking for a merge or squash with the commit message that has this digest.
+    /// Returns a copy that also states the digest of the commit message that the account wants for its merge or squash.
     #[must_use]
     pub fn with_message(&self, digest: Digest) -> AskerV1 {
         AskerV1 { account: Text::lossy(&format!("{}{MESSAGE_MARK}{digest}", self.name())), ..self.clone() }
@@ -99,7 +103,8 @@ impl AskerV1 {
         self.name_and_message().map_or(self.account.as_str(), |(name, _)| name)
     }
 
-    /// The description in the text that persons sign. It has the digest of the message too, and must never change.
+    /// Describes the account for the text that persons sign. Unlike `Display`, it includes the digest of the commit
+    /// message. Its wording must never change.
     pub fn signed_text(&self) -> String {
         self.describe(self.account.as_str())
     }
@@ -116,7 +121,8 @@ impl AskerV1 {
 }
 
 impl RequestedV1 {
-    /// The digest of the message that the merge or squash must have. `None` if the message follows from the commits.
+    /// The digest of the message that the merge or squash must have. `None` if no message was requested, or if the
+    /// method is neither merge nor squash.
     pub fn message_digest(&self) -> Option<Digest> {
         let (_, digest) = self.asker_optional.as_ref()?.name_and_message()?;
         matches!(self.method, LandingMethod::Merge | LandingMethod::Squash).then_some(digest)

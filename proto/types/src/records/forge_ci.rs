@@ -7,17 +7,19 @@ use minicbor::{Decode, Encode};
 use super::base::Text;
 use super::check::{BadCheck, CheckV1};
 
-/// The account and the App that all workflows of github.com share.
+/// The ids of the account and of the App under which all workflows on github.com write their results. A check may not
+/// name them, because any workflow could then write its result.
 const ACTIONS_ACCOUNT: u64 = 41_898_282;
 const ACTIONS_APP: u64 = 15_368;
 
-/// The result on a forge that counts for a check. It has only the cases in which the forge proves who wrote the result.
+/// Which result on a forge counts for a check. The variants are only those kinds of result for which the forge proves
+/// who wrote them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ForgeCiV1 {
-    /// The commit status with this name, from the account with this id.
+    /// On Gitea: the commit status with this name, from the account with this id.
     #[n(0)]
     GiteaStatus(#[n(0)] Text, #[n(1)] u64),
-    /// The same on GitHub.
+    /// On GitHub: the commit status with this name, from the account with this id.
     #[n(1)]
     GithubStatus(#[n(0)] Text, #[n(1)] u64),
     /// The check run with this name, from the App with this id.
@@ -40,7 +42,8 @@ impl fmt::Display for ForgeCiV1 {
 }
 
 impl ForgeCiV1 {
-    /// The command of every such check. It fails, so a program that knows only commands cannot pass the check.
+    /// The command of every such check. It always fails, so a runner that ignores `ci_optional` and runs the command
+    /// cannot pass the check.
     pub const COMMAND: &str = "false # the CI of the forge runs this check";
 
     /// The folders with the workflows that a push starts. They must be defining paths.
@@ -53,8 +56,9 @@ impl ForgeCiV1 {
         }
     }
 
+    /// Checks that this value identifies a CI result, and that `check`, which contains it, is fit to run on the forge.
     pub(super) fn validate(&self, check: &CheckV1) -> Result<(), BadCheck> {
-        let is_named = match self {
+        let has_valid_name = match self {
             ForgeCiV1::GithubStatus(_, ACTIONS_ACCOUNT) | ForgeCiV1::GithubCheckRun(_, ACTIONS_APP) => {
                 return Err(BadCheck::SharedCi);
             }
@@ -69,7 +73,7 @@ impl ForgeCiV1 {
         let is_defining = |folder: &&str| check.defining_paths.iter().any(|it| it.as_str() == *folder);
         let has_setup = check.terms.setup_optional.is_some() || !check.terms.dependency_paths.is_empty();
         let needs_sandbox = has_setup || check.terms.needs_lfs || check.terms.has_hosts();
-        if !is_named {
+        if !has_valid_name {
             Err(BadCheck::CiName)
         } else if check.command.as_str() != Self::COMMAND || needs_sandbox {
             Err(BadCheck::CiCommand)

@@ -1,6 +1,8 @@
 //! Founding an organism: what every host gets from the root, and what every party states before the
 //! journal begins.
 //!
+//! A *word* is a party's signed consent to the founding. A *seat* is a node, a verifier, the sentinel or the actuator.
+//!
 //! ```text
 //!   root ─▶ BundleV1 ─▶ every host ─▶ FoundingWordV1 of every party ─▶ the journal begins
 //! ```
@@ -42,8 +44,8 @@ pub struct PartyCertificate {
     pub certificate: Bytes,
 }
 
-/// A party states that it agrees to the beginning of the journal. The journal of a production
-/// organism begins only with the words of every seat and every person. Signed with the party's
+/// A party's *word*: its statement that it agrees to the beginning of the journal. The journal of a production organism
+/// begins only after every node, verifier, sentinel, actuator and person has given its word. Signed with the party's
 /// record, vote or signing key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
@@ -54,7 +56,7 @@ pub struct FoundingWordV1 {
     /// Role and name, for example `node/n1`. Persons are named `person/anna`.
     #[n(1)]
     pub party: Text,
-    /// For seats: the disk is empty, and the party remembers no head of this organism.
+    /// Whether the party's disk is empty, and the party remembers no head of this organism. Ignored for persons.
     #[n(2)]
     pub is_empty: bool,
     /// When it was signed, by the party's clock, in milliseconds since 1970.

@@ -1,5 +1,5 @@
-//! Gate receipts: what a runner attests about a candidate. Also the record with which a client
-//! brings a candidate to a gate.
+//! Gate receipts: what a runner attests about a candidate. In a receipt, a *gate* is a named test, such as a check. The
+//! file also has the record that a client signs to push a candidate to a *git gate*, which guards a repository.
 
 use std::fmt;
 
@@ -64,7 +64,7 @@ pub struct GateReceiptV1 {
     /// Version of the gate's definition.
     #[n(1)]
     pub spec_version: Text,
-    /// Digest of harness and fixtures. Here it is the runner's own build.
+    /// Digest of the test harness and its fixtures. redlatch's runner states the digest of its own build.
     #[n(2)]
     pub harness_fixture_digest: Digest,
     /// Digest of the environment that the command was given.
@@ -85,16 +85,16 @@ pub struct GateReceiptV1 {
     /// Digest of the repository's name and the commit: [`super::LandPayload::candidate_digest`].
     #[n(8)]
     pub release_candidate_digest: Digest,
-    /// Digests of the files that the command created, ascending. A named check with a report has one: the list of its
-    /// tests.
+    /// Digests of the files that the command created, ascending. A named check with a test report has one
+    /// digest: that of its list of tests.
     #[n(9)]
     pub artifact_digests: Vec<Digest>,
     /// When the runner made the receipt, in milliseconds of the runner's clock.
     #[n(10)]
     pub generated_at_clock: u64,
     /// Digests of further evidence, ascending. If the command verifies a mission's contract, one of
-    /// them stands for this contract. A named check with tries has the digest of the commit's tree, unless an outage
-    /// has prevented the run.
+    /// them identifies that contract. For a named check with tries, the list has the digest of the commit's tree,
+    /// unless an outage has prevented the run.
     #[n(11)]
     pub evidence_refs: Vec<Digest>,
     /// Present if the command is that of a named check.
@@ -120,8 +120,8 @@ pub enum NoEvidence {
 }
 
 impl GateReceiptV1 {
-    /// Checks that the receipt is evidence that `candidate` passed. The caller has checked who
-    /// signed it.
+    /// Checks that the receipt is evidence that `candidate` passed. The caller must check who
+    /// signed the receipt.
     pub fn check(&self, candidate: &Digest) -> Result<(), NoEvidence> {
         let findings = &self.verdict_and_findings;
         if self.release_candidate_digest != *candidate {

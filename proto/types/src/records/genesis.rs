@@ -31,7 +31,7 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ClientIdentityV1 {
-    /// Name of the subject. The journal finds the caller by its key; a client never states it.
+    /// Name of the subject. The journal identifies a caller by its key, and not by a name that the client states.
     #[n(0)]
     pub subject_id: SubjectId,
     /// What kind of actor it is.
@@ -62,13 +62,13 @@ pub struct ClientIdentityV1 {
     /// proposed.
     #[n(9)]
     pub person_optional: Option<SubjectId>,
-    /// The TLS key with which it connects. `None` if it has a certificate of the authority.
+    /// The TLS key with which it connects. `None` if it has a certificate from the organism's certificate authority.
     #[n(10)]
     pub admission_optional: Option<Box<AdmissionV1>>,
 }
 
 impl ClientIdentityV1 {
-    /// The person that the subject belongs to. Without one it is the subject itself.
+    /// The person that the subject belongs to. If the record names no person, returns the subject's own id.
     pub fn person(&self) -> &SubjectId {
         self.person_optional.as_ref().unwrap_or(&self.subject_id)
     }

@@ -1,5 +1,9 @@
 //! The rules of an organism: safety kernel, constitution, independence rule, autonomy epoch and
 //! grants.
+//!
+//! Only the offline root changes the *kernel*, which sets the minimum requirements. An approved proposal can change the
+//! *constitution*. Its *independence rule* says which verifiers vote, and how many must approve. The record of the
+//! *autonomy epoch* says which mode and which grants are in force.
 
 use std::fmt;
 
@@ -28,7 +32,8 @@ use crate::limits::{DAY_MS, FAILURE_DOMAINS_MIN, TEAM_LEVEL};
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SafetyKernelV1 {
-    /// Name of the kernel. Marks after dots state the class and the root's allowances.
+    /// Name of the kernel. Suffixes after dots say whether the organism runs on one server, and which allowances the
+    /// root has given.
     #[n(0)]
     pub kernel_id: Name,
     /// Digest of the lists of verifier builds that may run. There is one list for each seat, in the
@@ -53,7 +58,7 @@ pub struct SafetyKernelV1 {
     /// Minimum number of approvals: three.
     #[n(7)]
     pub minimum_quorum_threshold: u64,
-    /// Minimum number of failure domains: three, or one on one server.
+    /// Minimum number of failure domains: three, or one if the organism runs on one server.
     #[n(8)]
     pub minimum_failure_domains: u64,
     /// Always true: proposer and executor never vote.
@@ -77,7 +82,7 @@ pub struct SafetyKernelV1 {
     /// Always true: without the sentinel nothing positive happens.
     #[n(15)]
     pub required_sentinel_unavailable_fail_closed: bool,
-    /// How a person's key must be stored to decide anything. Empty means that no key is accepted.
+    /// The ways of storing a person's key that are accepted for decisions. Empty means that no key is accepted.
     #[n(16)]
     pub human_attestation_classes: Vec<AttestationClass>,
     /// Whether the constitution must have an evidence rule. FULL_AUTONOMY then also needs a tested release and a drill.
@@ -120,7 +125,7 @@ pub struct ConstitutionV1 {
     /// Objectives and non-goals, for people.
     #[n(5)]
     pub objectives_non_goals: Vec<Text>,
-    /// Digest of the action policy registry in force.
+    /// Digest of the registry in force: the journal's table that classifies all actions.
     #[n(6)]
     pub budgets_risk_actions_digest: Digest,
     /// The independence rule in force.
@@ -145,7 +150,7 @@ pub struct ConstitutionV1 {
     /// How many persons must approve a human decision. At least one.
     #[n(13)]
     pub human_approvals_required: u64,
-    /// The first relying party of the persons' credentials (WebAuthn `rpId`). It never changes.
+    /// The first relying party: the site for which the persons' passkeys are made (WebAuthn `rpId`). It never changes.
     #[n(14)]
     pub webauthn_rp_id: Text,
     /// Web origins in which a person may be asked with a key of the first relying party. Empty
@@ -167,7 +172,8 @@ pub struct ConstitutionV1 {
     #[n(18)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub checks: Vec<CheckV1>,
-    /// Which refs are protected, for the repositories in which not all are. Not encoded if empty.
+    /// Which refs are protected in each listed repository. In all other repositories, every ref is protected. Not
+    /// encoded if empty.
     #[n(19)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub protections: Vec<ProtectionV1>,
@@ -186,7 +192,8 @@ pub struct ConstitutionV1 {
     #[n(23)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub served_paths: Vec<ServedPathsV1>,
-    /// The repositories in which persons approve a change, and not one commit. Ascending, and not encoded if empty.
+    /// The repositories in which persons approve a change rather than one commit, so that an approval stays valid when
+    /// the branch moves. Ascending, and not encoded if empty.
     #[n(24)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub change_approvals: Vec<Name>,
@@ -211,7 +218,7 @@ pub struct RelyingPartyV1 {
 
 impl ConstitutionV1 {
     /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths, the
-    /// approvals of changes or the rules for pull requests. Persons decide it in every mode.
+    /// approvals of changes or the rules for pull requests. Persons decide such an amendment in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
         let ActionPayload::ConstitutionAmend(amendment) = payload else { return false };
         let next = &amendment.constitution;
@@ -252,20 +259,23 @@ impl ConstitutionV1 {
         (!origins.is_empty()).then_some((rp_id, origins.as_slice()))
     }
 
-    /// Whether a server shows the pages on which this key signs. A browser uses a key of `localhost` only for pages of
-    /// the person's own computer.
+    /// Whether the key is *served*: it signs on pages that a server shows. That holds unless its relying party is
+    /// `localhost`, because a browser uses such a key only for pages from the person's own computer.
     pub fn is_served(&self, key: &HumanKeyV1) -> bool {
         key.relying_party_optional.as_ref().unwrap_or(&self.webauthn_rp_id).as_str() != "localhost"
     }
 
-    /// Whether the key's scopes and its relying party let it decide this class of actions. A server could show one text
-    /// and have another signed, so a served key decides more than landings and calls only if the root allows that.
+    /// Whether the key's scopes and its relying party let it decide this class of actions. `level` is the
+    /// journal's feature level.
+    ///
+    /// A server could show one text and have another signed. So from feature level 11 on, a served key decides only
+    /// landings and calls, unless the root has allowed served passkeys to decide more.
     pub fn lets_decide(&self, key: &HumanKeyV1, class: ActionClass, kernel: &SafetyKernelV1, level: u64) -> bool {
         let is_limited = level >= TEAM_LEVEL && self.is_served(key) && !kernel.allows(Allowance::ServedPasskeys);
         key.scopes.contains(&class) && (matches!(class, ActionClass::Land | ActionClass::ExternalEffect) || !is_limited)
     }
 
-    /// The next constitution, without a change.
+    /// Returns a copy of this constitution that has the next epoch and names this one as its predecessor.
     #[must_use]
     pub fn successor(&self) -> ConstitutionV1 {
         ConstitutionV1 {
@@ -453,15 +463,19 @@ impl AutonomyGrantV1 {
         scopes.any(|it| it.repository == *repository)
     }
 
-    /// Whether it needs a renewal: at most a tenth of its budget is left and at most 100 actions, or at
-    /// most a quarter of its time and at most a week.
+    /// Whether the grant needs a renewal soon, because its budget or its time is running out. `committed` is the number
+    /// of actions that it has committed.
+    ///
+    /// The threshold for the remaining budget is a tenth of the whole, but at most 100 actions. The threshold for the
+    /// remaining time is a quarter of the grant's lifetime, but at most a week.
     pub fn is_running_out(&self, committed: u64, now: u64) -> bool {
         let life = self.expires_at.saturating_sub(self.issued_at);
         self.budget.saturating_sub(committed) <= (self.budget / 10).min(100)
             || self.expires_at.saturating_sub(now) <= (life / 4).min(7 * DAY_MS)
     }
 
-    /// How many more actions it allows, after so many in all and so many today.
+    /// How many more actions the grant allows today, after `committed` actions in total and `committed_today` on this
+    /// day.
     pub fn left(&self, committed: u64, committed_today: u64) -> u64 {
         let daily = self.daily_budget_optional.unwrap_or(u64::MAX);
         let left = self.budget.saturating_sub(committed);
@@ -476,7 +490,7 @@ pub struct ResourceScope {
     /// The exact realm: a repository, an environment, or `organism`.
     #[n(0)]
     pub repository: Name,
-    /// The beginning of the path. For a ref this is its full name. An empty prefix matches nothing.
+    /// The prefix of the path. The path of a ref is its full name. An empty prefix matches nothing.
     #[n(1)]
     pub ref_prefix: Text,
 }

@@ -15,7 +15,7 @@ pub enum GrievanceCause {
     /// The leader does not latch this RED. The digest is that of the signed RED.
     #[n(1)]
     RedKept(#[n(0)] Digest),
-    /// The leader writes no tick after this one, although something live expires with time.
+    /// The leader writes no tick after this one, although the state has something that expires as time passes.
     #[n(2)]
     TimeKept(#[n(0)] TickNumber),
 }
@@ -43,8 +43,8 @@ impl fmt::Display for GrievanceCause {
 
 /// A node states that it will not answer a leader for a while, and why. Signed with its record key.
 ///
-/// Other nodes do not simply believe it. A node joins only if it has the same complaint about the
-/// same leader itself.
+/// Other nodes do not simply believe it. Another node also stops answering only if it has the same
+/// complaint about the same leader itself.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct GrievanceV1 {

@@ -22,11 +22,10 @@ use crate::ids::{ChallengeId, HumanKeyId, IntentDigest, SubjectId};
 words! {
     /// How well a key is protected.
     AttestationClass {
-        /// On one device, which does not release it. From feature level 7 on, its backup flag is
-        /// clear.
+        /// On one device, which does not release it. From feature level 7 on, such a key has `backup_eligible` false.
         1 Hardware "hardware",
-        /// In a keystore that may copy it to other devices. From feature level 7 on, its backup flag
-        /// is set.
+        /// In a keystore that may copy it to other devices. From feature level 7 on, such a key has
+        /// `backup_eligible` true.
         2 Platform "platform",
         /// In a file. Only development organisms allow this.
         3 Software "software",
@@ -34,7 +33,7 @@ words! {
 }
 
 impl AttestationClass {
-    /// Where keys of this class can be, in a word for people.
+    /// Where keys of this class are stored, as a word for people.
     pub fn location(self) -> &'static str {
         match self {
             AttestationClass::Hardware => "device-bound",
@@ -96,8 +95,8 @@ pub struct HumanKeyV1 {
 }
 
 impl HumanKeyV1 {
-    /// Where the key can be, in a word for people. The backup flag decides, because a key from below
-    /// feature level 7 may have another class.
+    /// Where the key is stored, as a word for people. Unless the key is in a file, `backup_eligible` decides. The
+    /// attestation class of a key that was enrolled below feature level 7 may disagree with that flag.
     pub fn location(&self) -> &'static str {
         let class = match (self.attestation_class, self.backup_eligible) {
             (AttestationClass::Software, _) => AttestationClass::Software,
@@ -120,7 +119,7 @@ impl HumanKeyV1 {
     }
 }
 
-/// A client asks for a challenge to a person about a frozen intent.
+/// A client asks the journal for a challenge, which a person signs to approve or decline a frozen intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ChallengeRequestV1 {
@@ -252,7 +251,7 @@ pub struct HumanDecisionV1 {
     /// State time of the decision.
     #[n(4)]
     pub issued_at: u64,
-    /// When the decision expires: together with the verdict.
+    /// When the decision expires: at the same time as the sentinel's GREEN.
     #[n(5)]
     pub expires_at: u64,
 }

@@ -1,4 +1,7 @@
 //! The intent: a request for one action, frozen before anyone decides on it.
+//!
+//! The journal builds the intent from a client's proposal or landing request. *Frozen* means that the intent is stored
+//! and cannot change. The *registry* is the journal's table that gives each action its risk, tier and effects.
 
 use minicbor::{Decode, Encode};
 
@@ -21,8 +24,9 @@ use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDiges
 /// An intent does not contain its own digest, or any verdict, vote, decision, capability or
 /// transaction. So no digest depends on itself.
 ///
-/// A *block* is a part of a system's architecture. Its *boundary* is its extent, and its *contract*
-/// is what it promises. This release has no blocks of its own yet, so both versions must be 1.
+/// A *block* is a named part of a repository. Its *boundary* is its paths, and its *contract* is its checks. A landing
+/// expects one version of each for its whole repository. Both are 1 for other actions, and if the repository never had
+/// a block.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SovereignActionIntentV1 {
@@ -121,14 +125,13 @@ pub struct SovereignActionIntentV1 {
     /// Version of the resource that the proposer has seen. Every change of the resource raises it.
     #[n(30)]
     pub expected_store_version: u64,
-    /// Version of the block's boundary that the proposer has seen.
+    /// Version of the blocks' boundaries that the proposer has seen.
     #[n(31)]
     pub expected_boundary_version: u64,
-    /// Version of the block's contract that the proposer has seen.
+    /// Version of the blocks' contracts that the proposer has seen.
     #[n(32)]
     pub expected_contract_version: u64,
-    /// One digest over organism and repository. A *brain*, the runtime of a project, does not exist
-    /// yet.
+    /// One digest over the organism and the resource's realm. Despite its name, it covers nothing of the brain.
     #[n(33)]
     pub organism_repo_brain_digest: Digest,
     /// One digest over mission, candidate and promotion.
@@ -168,7 +171,7 @@ pub struct SovereignActionIntentV1 {
     /// All effects of the action, as the registry classified them.
     #[n(45)]
     pub effects: Vec<Effect>,
-    /// Where the new branch of a landing begins.
+    /// If a landing creates a branch: the protected branch from which it starts.
     #[n(46)]
     pub base_optional: Option<BaseV1>,
     /// The named checks that the proposer has waived, ascending. Not encoded if empty.
@@ -189,10 +192,11 @@ pub struct SovereignActionIntentV1 {
     /// The evidence for a grant, a higher mode or a release. `None` for other actions, and below feature level 9.
     #[n(51)]
     pub measured_optional: Option<Box<MeasuredV1>>,
-    /// What the landing brings. Only if persons decide, or have declined a landing in this repository.
+    /// The commits and trees that the landing adds to the branch. Present only if persons decide the landing, or have
+    /// declined an earlier landing in this repository.
     #[n(52)]
     pub contents_optional: Option<Box<ContentsV1>>,
-    /// The earlier decline because of which persons decide this landing.
+    /// Present if persons decide this landing because of work that was refused earlier.
     #[n(53)]
     pub declined_optional: Option<Box<EarlierDeclineV1>>,
     /// The named checks whose tests the landing weakens, each with its runner's statement. From feature level 11 on,
@@ -203,7 +207,7 @@ pub struct SovereignActionIntentV1 {
     /// The signed request with which the proposer has delegated this landing to its gate.
     #[n(55)]
     pub request_optional: Option<Box<RequestedV1>>,
-    /// Present if persons approve the request's change, and not one commit.
+    /// Present if persons approve the request's change rather than one commit.
     #[n(56)]
     pub change_optional: Option<Box<ChangeApprovalV1>>,
 }
@@ -214,7 +218,8 @@ impl SovereignActionIntentV1 {
         IntentDigest(Digest::of(&self.to_canonical()))
     }
 
-    /// Whether this intent only collects the approvals of a change. It is never decided.
+    /// Whether this intent is a *review*, which only collects the persons' approvals of a change. A review is never
+    /// decided itself. Its approvals decide a later intent that lands the same change.
     pub fn is_review(&self) -> bool {
         matches!(self.change_optional.as_deref(), Some(ChangeApprovalV1::Review(..)))
     }

@@ -7,8 +7,14 @@
 //!   person ──MissionAnswerV1──▶ confirm · approve · decline · unblock · close
 //! ```
 //!
-//! Each of them names the mission's *head*, the number of its last event. So a repeat changes
-//! nothing. Texts stay in the leaf of their command. The journal's state keeps their digests.
+//! Each of these records names the mission's *head*, the number of its last event. So a repeated record changes
+//! nothing.
+//! Texts are stored only in the leaf of their command, and the journal's state keeps their digests.
+//!
+//! A *brief* lists the mission's steps. Each step has a *contract*: what must be true, and how that is proven. A
+//! *branch* is an extra step for something unforeseen, and not a git branch. A *place* is a repository or host that the
+//! mission may use. In this file, a *verifier* is a runner that checks a contract, and not one of the four voting
+//! verifiers.
 
 use std::fmt;
 
@@ -100,7 +106,8 @@ impl BranchKind {
         matches!(self, BranchKind::Undone | BranchKind::Stalled)
     }
 
-    /// Whether it needs the feature level of runs. Such a branch ends as soon as it no longer blocks the work.
+    /// Whether this kind of branch needs `RUN_LEVEL`, the feature level that brings workers and their runs. Such a
+    /// branch ends as soon as it no longer blocks the work.
     pub fn is_of_runs(self) -> bool {
         matches!(self, BranchKind::Stalled | BranchKind::Delegation | BranchKind::CarryForward)
     }
@@ -127,7 +134,7 @@ impl ProofMethod {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ContractV1 {
-    /// The part of the mission. A branch belongs to the work.
+    /// The part of the mission that the contract belongs to. The contract of a branch has the phase `work`.
     #[n(0)]
     pub phase: StepPhase,
     /// What must be true, for people.
@@ -142,10 +149,10 @@ pub struct ContractV1 {
     /// The ref, command, file or URL.
     #[n(4)]
     pub target: Text,
-    /// What the verifier must find.
+    /// The value that the proof must find at the target.
     #[n(5)]
     pub expected: Text,
-    /// Runners that may verify, ascending. Empty for the methods that need none.
+    /// Runners that may verify the contract, ascending. Empty if the method needs no runner.
     #[n(6)]
     pub verifiers: Vec<SubjectId>,
     /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
@@ -187,7 +194,7 @@ impl ContractV1 {
     /// Checks that nothing is missing, and that the target is in the mission's scope.
     pub fn check(&self, places: &[Name]) -> Result<(), MissingField> {
         let is_empty = |text: &Text| text.as_str().trim().is_empty();
-        let fixed = self.method.fixed_result();
+        let fixed_result = self.method.fixed_result();
         let has_verifiers = !self.verifiers.is_empty();
         if is_empty(&self.claim) {
             Err(MissingField::Claim)
@@ -195,9 +202,9 @@ impl ContractV1 {
             Err(MissingField::Target)
         } else if !places.contains(&self.place) {
             Err(MissingField::Place)
-        } else if is_empty(&self.expected) || fixed.is_some_and(|it| it != self.expected.as_str()) {
+        } else if is_empty(&self.expected) || fixed_result.is_some_and(|it| it != self.expected.as_str()) {
             Err(MissingField::Expected)
-        } else if has_verifiers != self.method.needs_runner() || !is_list(&self.verifiers) {
+        } else if has_verifiers != self.method.needs_runner() || !is_valid_list(&self.verifiers) {
             Err(MissingField::Verifiers)
         } else if self.phase == StepPhase::Reset && self.method != ProofMethod::Readback {
             Err(MissingField::Reset)
@@ -208,6 +215,8 @@ impl ContractV1 {
         }
     }
 
+    /// Checks that the terms fit the contract. A readiness step has no terms. Workers need a task, and must land on the
+    /// contract's target. A panel must work in the repository that is the contract's place.
     fn check_terms(&self, places: &[Name]) -> Result<(), BadTerms> {
         let terms = &self.terms;
         ensure(self.phase != StepPhase::Readiness || terms.is_empty(), BadTerms::Readiness)?;
@@ -220,8 +229,8 @@ impl ContractV1 {
     }
 }
 
-/// Whether a list is short, ascending and without repeats.
-fn is_list<T: Ord>(list: &[T]) -> bool {
+/// Whether a list has at most `MISSION_LISTED_MAX` entries, in ascending order and without repeats.
+fn is_valid_list<T: Ord>(list: &[T]) -> bool {
     list.len() <= MISSION_LISTED_MAX && list.windows(2).all(|pair| pair[0] < pair[1])
 }
 
@@ -332,10 +341,10 @@ impl BriefV1 {
         if !has(StepPhase::Acceptance) {
             return Err(MissingField::Acceptance);
         }
-        if !is_list(&self.contacts) {
+        if !is_valid_list(&self.contacts) {
             return Err(MissingField::Contacts);
         }
-        if !is_list(&self.places) {
+        if !is_valid_list(&self.places) {
             return Err(MissingField::Places);
         }
         self.check_release().map_err(MissingField::Release)?;
@@ -343,11 +352,12 @@ impl BriefV1 {
     }
 }
 
-/// What the agent found out before the confirmation.
+/// The agent's statement that the mission can begin. It records what the agent found out before persons confirm the
+/// mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReadinessV1 {
-    /// Tools that are there.
+    /// Tools that are available.
     #[n(0)]
     pub tools: Vec<Text>,
     /// Access that works.
@@ -359,16 +369,16 @@ pub struct ReadinessV1 {
     /// What the agent does if a tool or an access fails.
     #[n(3)]
     pub fallbacks: Vec<Text>,
-    /// What only a person can consent to. The confirmation consents to it.
+    /// What only a person can consent to. A person who confirms the mission gives that consent.
     #[n(4)]
     pub consents: Vec<Text>,
-    /// State time until which this holds. The mission must open before.
+    /// State time until which this statement is valid. The mission must open before that time.
     #[n(5)]
     pub expires_at: u64,
 }
 
 impl ReadinessV1 {
-    /// Checks that no list has an empty entry. A list without entries is complete.
+    /// Checks that no list has an empty entry. A list may be empty, but may not exceed `MISSION_LISTED_MAX` entries.
     pub fn check(&self) -> Result<(), MissingField> {
         let is_filled = |list: &[Text]| {
             let has_text = |text: &Text| !text.as_str().trim().is_empty();
@@ -392,8 +402,8 @@ impl ReadinessV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ClaimV1 {
-    /// What the verifier will find: digest of the candidate for a command, of the whole content, or
-    /// of the expected line.
+    /// What the runner will find. For a command, this is the digest of the candidate. For a readback, it is the digest
+    /// of the whole content, or of the expected line.
     #[n(0)]
     pub value: Digest,
     /// Explanation, for people.
@@ -414,7 +424,7 @@ pub struct BranchV1 {
     /// Whether the work stops until the branch has ended.
     #[n(1)]
     pub is_blocking: bool,
-    /// Names the cause. While a branch is open, another one with the same cause joins it.
+    /// Names the cause. If an open branch has the same cause, the new report joins that branch and opens no second one.
     #[n(2)]
     pub cause: Name,
     /// What ends the branch.
@@ -429,11 +439,11 @@ pub struct BranchV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct MissionCommandV1 {
-    /// The mission. A new one has the next number. 0 if the command is about records.
+    /// The mission. A new mission has the next number. 0 for the act `Record`.
     #[n(0)]
     pub mission: MissionNumber,
-    /// Number of the mission's last event. 0 for a new mission and for a run. If the command is about records:
-    /// the number of records that are confirmed already.
+    /// Number of the mission's last event. 0 for a new mission and for the act `Run`. For the act `Record`,
+    /// it is the number of records that are confirmed already.
     #[n(1)]
     pub head: u64,
     /// The act.
@@ -441,7 +451,7 @@ pub struct MissionCommandV1 {
     pub act: MissionActV1,
 }
 
-/// What an agent does, or an operator.
+/// What an agent or an operator does with a mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum MissionActV1 {
     /// Propose a mission.
@@ -459,7 +469,7 @@ pub enum MissionActV1 {
     /// Work on an open branch now.
     #[n(5)]
     Enter(#[n(0)] u64),
-    /// Leave a branch that blocks nothing to a later mission.
+    /// Defer a branch to a later mission. The branch must not block the work.
     #[n(6)]
     Park(#[n(0)] u64),
     /// Reserve an amount before a paid action, and say for what.
@@ -468,7 +478,7 @@ pub enum MissionActV1 {
     /// Give the work to another agent.
     #[n(8)]
     Assign(#[n(0)] SubjectId),
-    /// Complete the mission. Names what later missions should know.
+    /// Complete the mission. Contains the *carry-forward*: notes that later missions should know.
     #[n(9)]
     Complete(#[n(0)] Vec<LongText>),
     /// Cancel a mission that persons have not confirmed yet. Its proposer may do so too.
@@ -569,11 +579,11 @@ pub enum MissionDecision {
     /// Close the mission without success.
     #[n(4)]
     Close(#[n(0)] MissionDisposition),
-    /// No to the current question. Before the mission opens, that is the question to confirm it.
-    /// Afterwards it is the question to approve the current contract.
+    /// Answer the current question with no. Before the mission opens, the question is whether to confirm it. Afterwards
+    /// the question is whether to approve the current contract.
     #[n(5)]
     Decline,
-    /// Close the mission without success at once, although reset steps or the cleanup of workers are open.
+    /// Close the mission without success at once, although reset steps or the cleanup of workers are unfinished.
     #[n(6)]
     WaiveCleanup(#[n(0)] MissionDisposition),
     /// The mission may open although required workers have not proven that they are ready.
@@ -589,7 +599,8 @@ pub struct MissionAnswerV1 {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
-    /// Number of the mission's last event. From feature level 10 on, events that keep the question can follow it.
+    /// Number of the mission's last event. From feature level 10 on, the answer stays valid after later events that
+    /// only record something, such as a note.
     #[n(1)]
     pub head: u64,
     /// Digest of what the person was asked.
@@ -601,7 +612,7 @@ pub struct MissionAnswerV1 {
     /// The reason. Only a confirmation or an approval needs none.
     #[n(4)]
     pub reason: Text,
-    /// The assertion. Its challenge id is the signed value.
+    /// The WebAuthn assertion. Its `challenge_id` holds the digest that the authenticator has signed.
     #[n(5)]
     pub assertion: HumanApprovalV1,
 }

@@ -1,4 +1,7 @@
 //! What the journal records about a mission. A mission's events are numbered without gaps.
+//!
+//! The module `mission` has the records that parties sign, and explains the words brief, contract, branch and place.
+//! The journal's state keeps a shorter form of those records, with digests in place of their texts.
 
 use minicbor::{Decode, Encode};
 
@@ -43,13 +46,13 @@ pub struct MissionScopeV1 {
     /// The steps.
     #[n(1)]
     pub steps: Vec<FrozenContractV1>,
-    /// The agent that does the work first.
+    /// The agent that the brief names. The work can later be assigned to another agent.
     #[n(2)]
     pub first_agent: SubjectId,
     /// Persons who also confirm, ascending.
     #[n(3)]
     pub contacts: Vec<SubjectId>,
-    /// The first budget.
+    /// The budget in the brief. Branches can add to it later.
     #[n(4)]
     pub budget: u64,
     /// Every repository, host and exporter that the mission may use, ascending.
@@ -94,8 +97,9 @@ pub struct ClosePacketV1 {
     /// The version of the scope.
     #[n(1)]
     pub scope_digest: Digest,
-    /// Digest of each step's proof, those of the reset included. Absent for an unproven step. From feature level 11
-    /// on, one more entry can follow as the reset proof: the digest of the confirmed statement that nothing will be reset.
+    /// Digest of each step's proof, including the reset steps. Absent for an unproven step. From feature level 11 on, a
+    /// mission without reset steps can have one more entry: the digest of the confirmed statement that nothing will be
+    /// reset.
     #[n(2)]
     pub proofs: Vec<Option<Digest>>,
     /// Digest over all branches that ended, in order.
@@ -117,17 +121,18 @@ pub struct ClosePacketV1 {
     /// What later missions should know.
     #[n(8)]
     pub carry_forward: Vec<LongText>,
-    /// How many missions have ended, with this one. Records for people are written in this order.
+    /// How many missions have ended, including this one. Records for people are written in this order.
     #[n(9)]
     pub end_number: u64,
     /// State time at the end.
     #[n(10)]
     pub ended_at: u64,
-    /// The measured part of the privacy receipt, and the tokens. Not encoded if empty.
+    /// What runners have measured: the hosts for the privacy receipt, and the tokens that models have used. Not encoded
+    /// if empty.
     #[n(11)]
     #[cbor(skip_if = "UsageV1::is_empty")]
     pub usage: UsageV1,
-    /// What a founder has waived. The event has that founder's answer.
+    /// The unfinished cleanup that a founder has waived. The event has that founder's answer.
     #[n(12)]
     pub waived_optional: Option<CleanupV1>,
 }
@@ -136,7 +141,8 @@ impl MissionScopeV1 {
     /// What persons confirm about a brief without reset steps. Signatures cover these words, so they never change.
     pub const NO_RESET: &str = "nothing will be reset, because the brief has no reset step";
 
-    /// Digest of [`MissionScopeV1::NO_RESET`] about this scope. `None` if the scope has a reset step.
+    /// Digest of the statement [`MissionScopeV1::NO_RESET`] together with this scope's digest. `None` if the scope has
+    /// a reset step.
     pub fn no_reset_statement(&self) -> Option<Digest> {
         self.steps.iter().all(|it| it.phase != StepPhase::Reset).then(|| no_reset_statement(&self.scope_digest))
     }
@@ -147,13 +153,13 @@ fn no_reset_statement(scope_digest: &Digest) -> Digest {
 }
 
 impl ClosePacketV1 {
-    /// Whether the reset proof is a founder's confirmation that nothing will be reset.
+    /// Whether the last entry of `proofs` is the statement, which a founder has confirmed, that nothing will be reset.
     pub fn cites_no_reset(&self) -> bool {
         self.proofs.last() == Some(&Some(no_reset_statement(&self.scope_digest)))
     }
 }
 
-/// What a mission must still prove to be gone before it ends.
+/// The cleanup that a mission must still prove before it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct CleanupV1 {
@@ -186,7 +192,7 @@ pub struct MissionEventV1 {
 /// Who caused an event of a mission, with what they signed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum MissionBasis {
-    /// The event follows from the state.
+    /// The journal has derived the event from its state.
     #[n(1)]
     Journal,
     /// A command of an agent.
@@ -200,7 +206,8 @@ pub enum MissionBasis {
     Answer(#[n(0)] Box<MissionAnswerV1>),
 }
 
-/// What changed in a mission. Digests of *heads* cover the refs on which the mission lands.
+/// What changed in a mission. Where a variant contains *heads*, that is one digest over the heads of the refs on which
+/// the mission lands.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
@@ -208,14 +215,14 @@ pub enum MissionChange {
     /// The mission is proposed.
     #[n(1)]
     Drafted(#[n(0)] Box<MissionScopeV1>),
-    /// The readiness with this digest holds until this state time.
+    /// The readiness record with this digest is valid until this state time.
     #[n(2)]
     Readied(#[n(0)] Digest, #[n(1)] u64),
-    /// This person confirmed the scope. The mission joins the queue if no other person must
-    /// confirm.
+    /// This person confirmed the scope. The flag is set if no other person must confirm. The mission then joins the
+    /// queue for the slot.
     #[n(3)]
     Confirmed(#[n(0)] SubjectId, #[n(1)] bool),
-    /// The mission has the slot.
+    /// The mission has received the slot: the right to work, which one mission holds at a time.
     #[n(4)]
     Opened,
     /// The agent claimed this value, and used these places.
@@ -227,13 +234,14 @@ pub enum MissionChange {
     /// This landing took effect, which proves the contract that it was for.
     #[n(7)]
     Landed(#[n(0)] IntentDigest),
-    /// The work goes on after the current step or branch. A new attempt starts if a head moved.
+    /// The work goes on after the current step or branch. The flag is set if a head moved during the branch, so that
+    /// the interrupted work starts a new attempt.
     #[n(8)]
     Advanced(#[n(0)] bool),
     /// A branch is open. Contains the heads at which the work stopped.
     #[n(9)]
     BranchOpened(#[n(0)] Box<OpenBranchV1>, #[n(1)] Digest),
-    /// The same cause was reported again.
+    /// The cause of the open branch with this number was reported again.
     #[n(10)]
     BranchJoined(#[n(0)] u64),
     /// An open branch now blocks the work. Contains the heads at which the work stopped.
@@ -274,10 +282,11 @@ pub enum MissionChange {
     /// The command has a work note. Nothing else changes.
     #[n(22)]
     Noted,
-    /// A stop names this party, so its proofs, confirmations and sealed answers that the mission has not used are void.
+    /// A stop covers this party. Its proofs, confirmations and sealed answers are void, unless the mission has used
+    /// them already.
     #[n(23)]
     Distrusted(#[n(0)] SubjectId),
-    /// The work and these intents end now. The mission ends in this way after its cleanup.
+    /// The work and these intents end now. The mission itself ends after its cleanup, with this disposition.
     #[n(24)]
     Closing(#[n(0)] MissionDisposition, #[n(1)] Vec<IntentDigest>),
 }
@@ -288,13 +297,14 @@ impl MissionChange {
         if let MissionChange::Run(_, change) = self { change.word() } else { self.into() }
     }
 
-    /// Whether it only keeps a record, so that a person's open answer still holds.
+    /// Whether the change only records something, and leaves the question to persons as it is. An answer that a person
+    /// has signed before such a change is still valid after it.
     pub fn keeps_question(&self) -> bool {
         use RunChange::{Cleaned, NoVerdict, Reserved, Settled, Unready};
         matches!(self, Self::Noted | Self::Run(_, Reserved(..) | Settled(..) | NoVerdict(_) | Unready(_) | Cleaned))
     }
 
-    /// Whether the mission made a step that a RED stops: it opened, began work, advanced or succeeded.
+    /// Whether the change is progress that a RED would forbid: the mission opened, began work, advanced or succeeded.
     pub fn is_positive(&self) -> bool {
         match self {
             MissionChange::Opened | MissionChange::Advanced(_) => true,

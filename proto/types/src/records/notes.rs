@@ -1,11 +1,15 @@
-//! What runners and the journal say about a landing: mostly, why persons decide it.
+//! Notes: what runners and the journal say about a landing. Most notes are *warnings*, which say why persons must
+//! decide it.
 //!
 //! ```text
 //!   runner ──findings of its receipt──▶ journal ──weakened_checks of the intent──▶ the text that persons sign
 //! ```
 //!
-//! Released programs build receipts and intents, so neither can get a new member. From feature level 11 on, each entry of
-//! `weakened_checks` is therefore one note, and its `paths_digest` is a tag that names the kind.
+//! Released programs build receipts and intents, so neither can get a new member. Notes therefore reuse existing
+//! members.
+//! A runner writes a note as a finding with a fixed prefix or suffix. From feature level 11 on, the journal writes each
+//! note as one entry of the intent's `weakened_checks`. The entry's `paths_digest` then holds a *tag*: a digest that
+//! identifies the kind of note.
 
 use std::fmt;
 
@@ -18,9 +22,9 @@ use super::old_tests::{OldTestsV1, TestFinding};
 use crate::bytes::Digest;
 use crate::ids::Name;
 
-/// How a receipt's finding about a weakened test begins.
+/// The prefix of a receipt's finding about a weakened test.
 const WEAKENED_START: &str = "weakened: ";
-/// How a receipt's finding about a changed definition ends.
+/// The suffix of a receipt's finding about a changed definition of the check.
 const REDEFINED_END: &str = ", so persons decide after a pass";
 
 words! {
@@ -30,9 +34,10 @@ words! {
         1 Weakened "weakened",
         /// The landing changes what defines the check.
         2 Redefined "redefined",
-        /// An earlier try of the check has failed on the same tree. This alone asks no person.
+        /// An earlier try of the check has failed on the same tree. This note alone does not send the landing to
+        /// persons.
         3 FailedTry "failed_try",
-        /// The check has passed only after its tries, or after a pass with a warning.
+        /// The check has passed only after it had used up its tries, or after an earlier pass that had a warning.
         4 Retried "retried",
         /// The change exceeds a size limit of the verifiers.
         5 TooLarge "too_large",
@@ -51,7 +56,7 @@ pub struct LandingNote {
     /// The kind.
     #[n(0)]
     pub kind: NoteKind,
-    /// The sentence. It names no log, so it stays the same on another head.
+    /// The sentence. It does not name a log, so it stays the same when the check runs again on another head.
     #[n(1)]
     pub text: TestFinding,
     /// The log that shows more.
@@ -60,14 +65,18 @@ pub struct LandingNote {
 }
 
 impl NoteKind {
-    /// Earlier levels copy a runner's statement into the intent. The tag covers the intent's evidence, which has the
-    /// digest of that statement's receipt. So no runner can write a tag.
+    /// Returns the tag that marks an entry as a note of this kind, in an intent with this `evidence`.
+    ///
+    /// A runner must not be able to forge a tag, because below feature level 11 the journal copies the runner's
+    /// statement into the same list. So the tag depends on the intent's evidence, which includes the digest of the
+    /// runner's receipt.
+    /// To contain a valid tag, a receipt would have to depend on its own digest.
     fn tag(self, evidence: &[Digest]) -> Digest {
         let evidence = Vec::from_iter(evidence.iter().flat_map(|it| it.0));
         Digest::of_parts(&[b"redlatch/v1/note\0", self.word().as_bytes(), b"\0", &evidence])
     }
 
-    /// How the line of such a note begins in the text that persons sign. It must never change.
+    /// The label that begins the line of such a note in the text that persons sign. It must never change.
     pub fn label(self) -> &'static str {
         match self {
             NoteKind::Weakened => "WEAKENS the tests of check",
@@ -87,7 +96,7 @@ impl NoteKind {
 }
 
 impl LandingNote {
-    /// A note with as much of this sentence as fits.
+    /// Builds a note. Cuts `text` off if it is too long.
     pub fn new(kind: NoteKind, text: &str, log_optional: Option<Digest>) -> LandingNote {
         LandingNote { kind, text: TestFinding::lossy(text), log_optional }
     }
@@ -102,7 +111,8 @@ impl LandingNote {
         Text::lossy(&format!("{sentence}{REDEFINED_END}"))
     }
 
-    /// The note as an entry of an intent with this evidence. A released program takes each warning for a weakened test.
+    /// Encodes the note as an entry of `weakened_checks`, for an intent with this evidence. Only a warning stores its
+    /// text. A released program, which knows no tags, reads each warning as a weakened test.
     pub fn entry(&self, evidence: &[Digest]) -> OldTestsV1 {
         OldTestsV1 {
             paths_digest: self.kind.tag(evidence),
@@ -117,7 +127,8 @@ impl LandingNote {
         LandingNote::new(NoteKind::FailedTry, "failed on the same files", Some(log))
     }
 
-    /// Reads an entry of feature level 11.
+    /// Decodes an entry that `entry` has written. An entry without a text is a failed try. Returns `None` if the entry
+    /// has no tag, as below feature level 11.
     fn of_entry(entry: &OldTestsV1, evidence: &[Digest]) -> Option<LandingNote> {
         let kind = NoteKind::ALL.iter().copied().find(|it| it.tag(evidence) == entry.paths_digest)?;
         match &entry.change_optional {
@@ -140,10 +151,12 @@ impl OldTestsV1 {
         self.paths_digest == NoteKind::Owners.tag(&intent.evidence)
     }
 
+    /// The note about a changed test, if the runner's statement reports one.
     fn change_note(&self) -> Option<LandingNote> {
         Some(LandingNote::new(NoteKind::Weakened, self.change_optional.as_ref()?.as_str(), None))
     }
 
+    /// The note that the commit fails the base's tests, if the runner's statement reports that.
     fn failure_note(&self) -> Option<LandingNote> {
         let text = format!("the commit fails the base's tests: {}", self.failure_optional.as_ref()?);
         Some(LandingNote::new(NoteKind::Weakened, &text, self.log_digest_optional))
@@ -161,7 +174,8 @@ impl GateReceiptV1 {
         first.into_iter().chain(listed).chain(tests.and_then(OldTestsV1::failure_note)).collect()
     }
 
-    /// Why the check is redefined. `None` if it is not.
+    /// Returns the note that says how the landing changes the check's definition. Returns `None` only if the receipt is
+    /// about a named check, and says that the check is not redefined.
     pub fn redefinition(&self) -> Option<LandingNote> {
         let mut findings = self.verdict_and_findings.findings.iter().rev();
         let cause = findings.find_map(|it| it.as_str().strip_suffix(REDEFINED_END));
@@ -176,10 +190,12 @@ impl GateReceiptV1 {
 }
 
 impl SovereignActionIntentV1 {
-    /// The notes about a landing, each with the name of its check, exceeded limit, owners' realm or called action.
+    /// Returns the intent's notes, each with a name. Depending on the kind of note, that is the name of the check, the
+    /// exceeded limit, the owners' realm or the called action.
     pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
         let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry, &self.evidence) {
             Some(note) => vec![note],
+            // An entry without a tag is a runner's statement from below feature level 11.
             None => entry.change_note().into_iter().chain(entry.failure_note()).collect(),
         };
         let entries = self.weakened_checks.iter();

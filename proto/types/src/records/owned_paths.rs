@@ -1,4 +1,7 @@
-//! Finds the rules about owners that a landing or a call touches.
+//! Finds the owner rules that apply to a landing or a call.
+//!
+//! An owner rule for paths has a pattern, as in a CODEOWNERS file. Each file belongs to the last rule that matches it.
+//! A landing *touches* a rule if it changes a file that belongs to the rule.
 //!
 //! The journal cannot read git. So the gate or the proposer lists the touched rules, and verifiers compute them again.
 
@@ -15,15 +18,17 @@ use crate::pattern::Pattern;
 /// A pattern of a CODEOWNERS file, as GitHub reads it.
 #[derive(Debug, Clone)]
 pub(super) struct OwnedPattern {
+    /// A path matches if it matches one of these: the glob for the file itself, or the glob for files in a matching
+    /// folder.
     globs: Vec<Pattern>,
     /// Every matching path begins with this text.
     start: String,
-    /// Every matching path contains this text. The test is much faster than the globs.
+    /// Every matching path contains this text. Searching for it is much faster than matching the globs.
     literal: String,
 }
 
 impl OwnedPattern {
-    /// `None` if GitHub would skip the pattern, or if it could match no path.
+    /// Parses a pattern. Returns `None` if GitHub would skip the pattern, or if it could match no path.
     pub(super) fn new(text: &str) -> Option<OwnedPattern> {
         if text.starts_with('!') || text.contains(['[', ']', '\\']) {
             return None;
@@ -31,9 +36,9 @@ impl OwnedPattern {
         let is_folder = text.ends_with('/');
         let body = text.strip_suffix('/').unwrap_or(text);
         // A pattern without an inner or leading slash matches in every folder.
-        let above = if body.contains('/') { "" } else { "**/" };
+        let any_folder = if body.contains('/') { "" } else { "**/" };
         let names = Vec::from_iter(body.strip_prefix('/').unwrap_or(body).split('/').map(with_single_stars));
-        let glob = format!("{above}{}", names.join("/"));
+        let glob = format!("{any_folder}{}", names.join("/"));
         let mut globs = Vec::new();
         if !is_folder {
             globs.push(Pattern::new(&glob).ok()?);
@@ -52,7 +57,8 @@ impl OwnedPattern {
     }
 }
 
-/// Two stars cross folders only as a whole name.
+/// Reduces each run of stars in one name of a path to a single star, unless the whole name is `**`. In CODEOWNERS, two
+/// stars cross folders only as a whole name, but in a `Pattern` they always do.
 fn with_single_stars(name: &str) -> String {
     let mut letters = Vec::from_iter(name.chars());
     letters.dedup_by(|next, last| name != "**" && *next == '*' && *last == '*');
@@ -64,7 +70,8 @@ fn with_single_stars(name: &str) -> String {
 pub struct PathRules(Vec<(OwnedPattern, OwnerRule)>);
 
 impl PathRules {
-    /// Takes the valid rules for paths. A constitution in force has no invalid ones.
+    /// Keeps the rules that are about paths, and skips all others. Also skips a rule with an invalid pattern, but a
+    /// constitution in force has no such rule.
     pub fn new(rules: impl IntoIterator<Item = OwnerRule>) -> PathRules {
         let with_pattern = |rule: OwnerRule| {
             let Owned::Paths(text) = &rule.owned else { return None };
@@ -92,33 +99,40 @@ impl PathRules {
         self.0.iter().rposition(|(pattern, _)| pattern.matches(path))
     }
 
-    /// Binds a list of touched rules to these patterns, in this order.
+    /// Digest of the patterns, in their order. A list of touched rules begins with it, so that the list is valid only
+    /// for these patterns.
     fn digest(&self) -> Digest {
         Digest::of(String::from_iter(self.0.iter().map(|(_, rule)| format!("{}\n", rule.owned))).as_bytes())
     }
 
-    /// The digest of the patterns, and one byte for each rule: 1 if the rule has a changed path.
+    /// Encodes the list of touched rules: the digest of the patterns, and then one byte for each rule. The byte is 1 if
+    /// one of the `changed` paths belongs to the rule, and 0 otherwise.
     pub(super) fn list(&self, changed: &[String]) -> Vec<u8> {
         let touched = BTreeSet::from_iter(changed.iter().filter_map(|it| self.index_of(it)));
         self.digest().0.into_iter().chain((0..self.0.len()).map(|it| u8::from(touched.contains(&it)))).collect()
     }
 
-    /// The rules that a landing lists as touched. `None` without a list for exactly these patterns.
+    /// The rules that a landing lists as touched. `None` if the landing has no such list, or if its list was made for
+    /// other patterns.
     pub fn listed_in(&self, contents: &ContentsV1) -> Option<Vec<&OwnerRule>> {
         let flags = contents.owned_list()?.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
         Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|((_, rule), _)| rule).collect())
     }
 
-    /// The rules that may lose a file if `next` replaces these rules: `next` lacks them, or has another rule behind them
-    /// whose pattern may overlap.
+    /// Returns the rules that may lose a file if `next` replaces these rules.
+    ///
+    /// A rule loses its files if `next` lacks it. Because the last matching rule wins, a rule may also lose files to a
+    /// later rule in `next` whose pattern may overlap its own. That later rule counts only if its pattern did not
+    /// already come after the rule.
     pub fn narrowed_by(&self, next: &PathRules) -> Vec<&OwnerRule> {
-        let last_place = |rules: &PathRules, owned: &Owned| rules.0.iter().rposition(|(_, it)| it.owned == *owned);
-        let earlier_places = Vec::from_iter(next.0.iter().map(|(_, it)| last_place(self, &it.owned)));
+        let last_index = |rules: &PathRules, owned: &Owned| rules.0.iter().rposition(|(_, it)| it.owned == *owned);
+        // For each rule of `next`, the index that its pattern has among the present rules. `None` for a new pattern.
+        let present_indexes = Vec::from_iter(next.0.iter().map(|(_, it)| last_index(self, &it.owned)));
         let is_narrowed = |index: usize, pattern: &OwnedPattern, rule: &OwnerRule| {
-            let Some(kept) = next.0.iter().rposition(|(_, it)| it == rule) else { return true };
-            next.0.iter().zip(&earlier_places).skip(kept + 1).any(|((later, _), earlier_place)| {
+            let Some(index_in_next) = next.0.iter().rposition(|(_, it)| it == rule) else { return true };
+            next.0.iter().zip(&present_indexes).skip(index_in_next + 1).any(|((later, _), present_index)| {
                 let may_overlap = later.start.starts_with(&pattern.start) || pattern.start.starts_with(&later.start);
-                may_overlap && earlier_place.is_none_or(|it| it <= index)
+                may_overlap && present_index.is_none_or(|it| it <= index)
             })
         };
         let narrowed = self.0.iter().enumerate().filter(|(index, (pattern, rule))| is_narrowed(*index, pattern, rule));
@@ -137,7 +151,8 @@ impl ConstitutionV1 {
         payload.land().is_some_and(|it| self.path_rules(&it.resource.repository).has_owners())
     }
 
-    /// The rules whose owners must approve an action outside the journal. A landing without a list touches every path.
+    /// The rules whose owners must approve an action outside the journal. If a landing has no valid list of touched
+    /// rules, every rule for paths in its repository counts as touched.
     pub fn rules_owning(&self, payload: &ActionPayload, contents: Option<&ContentsV1>) -> Vec<OwnerRule> {
         let resource = payload.resource();
         let mut rules = self.owner_rules();

@@ -4,8 +4,9 @@
 //!   persons ──OwnerRule──▶ constitution ──▶ journal ──notes of the intent──▶ the text that persons sign
 //! ```
 //!
-//! Released programs build constitutions, so each rule is a marked policy clause. Such a clause has no action class, so
-//! it decides nothing, and every build refuses it below feature level 11.
+//! Released programs build constitutions, so a constitution cannot get a new member. Each owner rule is therefore
+//! stored as a policy clause whose name begins with `owners/`. Such a clause has no action class, so it decides
+//! nothing, and every build refuses it below feature level 11.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -37,9 +38,10 @@ pub enum Owned {
 /// A group of persons, and how many of them must approve.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Owners {
-    /// The number of approvals. It is 0 only without persons.
+    /// The number of approvals. It is 0 only if `persons` is empty.
     pub approvals: u64,
-    /// The persons, ascending. A rule for paths without persons takes these paths from earlier rules.
+    /// The persons, ascending. A rule for paths may list none. Its files then have no owners, even if earlier rules
+    /// match them.
     pub persons: Vec<SubjectId>,
 }
 
@@ -72,13 +74,14 @@ pub enum BadOwners {
     /// The persons are too many, or do not ascend.
     #[error("a rule lists each owner once, in ascending order, and in at most {OWNERS_TEXT_BYTES_MAX} bytes")]
     Persons,
-    /// An amendment or an intent could no longer contain the rules.
+    /// The rules would be too large to fit into an amendment or an intent.
     #[error("all rules together can have {OWNER_RULES_BYTES_MAX} bytes and {OWNER_GROUPS_MAX} groups of owners")]
     Size,
 }
 
 impl Owners {
-    /// So many of these persons, who may be in any order.
+    /// Builds a group in which `approvals` of the `persons` must approve. Sorts the persons and removes repeats. A
+    /// group without persons needs 0 approvals.
     pub fn new(approvals: u64, persons: impl IntoIterator<Item = SubjectId>) -> Owners {
         let persons = Vec::from_iter(BTreeSet::from_iter(persons));
         Owners { approvals: if persons.is_empty() { 0 } else { approvals }, persons }
@@ -89,7 +92,8 @@ impl Owners {
         self.to_string().len() <= OWNERS_TEXT_BYTES_MAX
     }
 
-    /// Reads the start of a note. The list ends with the first name that has no comma.
+    /// Parses the group at the start of a note, such as `2 of anna, ben for all actions`. The list of persons ends with
+    /// the first name that is not followed by a comma.
     fn of_note(text: &str) -> Option<Owners> {
         let (approvals, rest) = text.split_once(" of ")?;
         let count = rest.split(' ').take_while(|it| it.ends_with(',')).count() + 1;
@@ -122,7 +126,8 @@ impl OwnerRule {
         }
     }
 
-    /// Whether the rule covers every action on a resource.
+    /// Whether the rule covers every action on a resource. A rule for paths never does, because it depends on the
+    /// changed files.
     pub fn covers(&self, resource: &ResourceRef) -> bool {
         match &self.owned {
             _ if self.realm.as_str() != resource.realm() => false,
@@ -137,6 +142,8 @@ impl OwnerRule {
         LandingNote::new(NoteKind::Owners, &format!("{} for {}", self.owners, self.owned), None)
     }
 
+    /// Encodes the rule as a policy clause. The clause's name holds the kind of rule and the number of approvals. Its
+    /// one resource scope holds the realm and the prefix or pattern, and `required_gates` holds the persons.
     fn clause(&self) -> PolicyClauseV1 {
         let (kind, text) = match &self.owned {
             Owned::Realm => ("realm", Text::default()),
@@ -155,7 +162,8 @@ impl OwnerRule {
 }
 
 impl PolicyClauseV1 {
-    /// The rule about owners that this entry holds. `None` for a clause of the policy.
+    /// Decodes the owner rule that this clause stores. Returns `None` for an ordinary policy clause, and for any clause
+    /// that is not exactly the encoding of a rule.
     pub fn owner_rule(&self) -> Option<OwnerRule> {
         let (kind, approvals) = self.clause_id.as_str().strip_prefix("owners/")?.split_once('/')?;
         let ResourceScope { repository, ref_prefix } = self.resource_environment_scope.first()?.clone();
@@ -202,21 +210,24 @@ impl ConstitutionV1 {
         rules.iter().try_for_each(OwnerRule::validate)
     }
 
-    /// The realms in which an action has too few approvers only because of their scopes, ascending. It looks at the
-    /// organism and at the realm of each gate.
+    /// Returns the realms in which some class of actions has too few approvers, ascending. A realm counts only if
+    /// enough persons have a usable key for that class, but too few of them have the realm in their scopes. The realms
+    /// that are examined are the organism and the realms of all gates.
     pub fn realms_without_approvers(&self, subjects: &[&ClientIdentityV1], usable_keys: &[&HumanKeyV1]) -> Vec<Name> {
         let required = self.human_approvals_required.max(1);
         let enrolled = || subjects.iter().filter(|it| it.revoked_at_optional.is_none());
         let lacks_approvers = |realm: &Name, class: &ActionClass| {
             let holders = usable_keys.iter().filter(|key| key.scopes.contains(class));
             let holders = BTreeSet::from_iter(holders.map(|key| &key.subject_id));
-            let able = || enrolled().filter(|it| *it.person() == it.subject_id && holders.contains(&it.subject_id));
-            let in_scope = able().filter(|it| it.scopes.contains(realm)).count() as u64;
+            let persons_with_key =
+                || enrolled().filter(|it| *it.person() == it.subject_id && holders.contains(&it.subject_id));
+            let in_scope = persons_with_key().filter(|it| it.scopes.contains(realm)).count() as u64;
+            // External actions happen in the realms of gates, and all other actions in the organism's realm.
             let happens_there = class.is_external() != (realm.as_str() == ORGANISM_REALM);
-            happens_there && in_scope < required && able().count() as u64 >= required
+            happens_there && in_scope < required && persons_with_key().count() as u64 >= required
         };
-        let of_gates = enrolled().filter(|it| it.actor_kind == ActorKind::Gate).flat_map(|it| it.scopes.clone());
-        let realms = BTreeSet::from_iter(of_gates.chain(Name::new(ORGANISM_REALM)));
+        let gate_realms = enrolled().filter(|it| it.actor_kind == ActorKind::Gate).flat_map(|it| it.scopes.clone());
+        let realms = BTreeSet::from_iter(gate_realms.chain(Name::new(ORGANISM_REALM)));
         realms.into_iter().filter(|realm| ActionClass::ALL.iter().any(|it| lacks_approvers(realm, it))).collect()
     }
 }
@@ -229,7 +240,8 @@ impl ClientIdentityV1 {
 }
 
 impl SovereignActionIntentV1 {
-    /// The groups of owners that must all approve. No approval satisfies a note that cannot be read.
+    /// The groups of owners that must all approve. A note that cannot be parsed becomes a group that needs one approval
+    /// but has no persons, so that it can never be satisfied.
     pub fn needed_owners(&self) -> Vec<Owners> {
         let notes = self.notes().into_iter().filter(|(_, it)| it.kind == NoteKind::Owners);
         let read = notes.map(|(_, it)| Owners::of_note(it.text.as_str()));

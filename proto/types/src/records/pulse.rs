@@ -1,5 +1,5 @@
 //! The test of the stop path. A pulse takes the same way as a RED (a signed stop), but stops
-//! nothing. If pulses no longer arrive in the journal, it permits nothing.
+//! nothing. If pulses stop arriving, the journal permits no action.
 //!
 //! ```text
 //!   sentinel ── TestPulseV1 ─▶ actuator: stored ── with its PulseHeardV1 ─▶ journal

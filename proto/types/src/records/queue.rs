@@ -1,5 +1,9 @@
 //! The landing queue: an agent's request, the commits that its gate builds for it, and its end.
 //!
+//! The *change* is the agent's own commits. To *build* a request means to apply its change on top of another commit,
+//! which gives the candidate. A request's *parent* is another request whose commits it contains. A *review* is an
+//! intent that only collects the persons' approvals of a change.
+//!
 //! ```text
 //!   agent ──LandingRequestV1──▶ journal ◀──BuildV1── gate
 //!                                  └──RequestedV1──▶ check jobs and intents ──▶ runners and verifiers build again
@@ -38,13 +42,13 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct LandingRequestV1 {
-    /// The ref, the commit at which the change leaves it, and the head of the change.
+    /// The ref. `old` is the commit from which the change starts, and `new` is the change's last commit.
     #[n(0)]
     pub land: LandPayload,
     /// The method.
     #[n(1)]
     pub method: LandingMethod,
-    /// The gate that carries the request.
+    /// The git gate that builds and lands the request.
     #[n(2)]
     pub executor_subject_id: SubjectId,
     /// State time at which the request ends.
@@ -53,7 +57,7 @@ pub struct LandingRequestV1 {
     /// How the request has arrived.
     #[n(4)]
     pub ingress: Ingress,
-    /// Whether persons decide if no grant reaches the landing.
+    /// Whether persons decide if no grant covers the landing.
     #[n(5)]
     pub asks_persons: bool,
     /// The mission that the landing is for.
@@ -62,10 +66,10 @@ pub struct LandingRequestV1 {
     /// Digests of the agent's own evidence, ascending. Only for the method `exact`.
     #[n(7)]
     pub evidence: Vec<Digest>,
-    /// The named checks without which persons are to decide, ascending.
+    /// The named checks that the agent asks to skip, ascending. Persons then decide the landing.
     #[n(8)]
     pub waived_checks: Vec<Name>,
-    /// Where a new branch begins. Only for the method `exact`.
+    /// If the landing creates a branch: the protected branch from which it starts. Only for the method `exact`.
     #[n(9)]
     pub base_optional: Option<BaseV1>,
     /// The pull request that the landing is for.
@@ -95,23 +99,26 @@ impl LandingRequestV1 {
         }
     }
 
-    /// The subject that asks, if `signer` has signed the request.
+    /// Returns the subject that asks for the landing. That is `signer`, who has signed the request, unless the relay
+    /// has signed it for a forge account. Then it is the subject of that account.
     pub fn agent<'a>(&'a self, signer: &'a SubjectId) -> &'a SubjectId {
         self.asker_optional.as_ref().map_or(signer, |it| &it.subject_id)
     }
 
-    /// Whether an account asks that the rules do not name. No grant counts for it.
+    /// Whether the request comes from a forge account that the forge rules do not list. No grant applies to such a
+    /// request.
     pub fn is_of_unmapped_account(&self) -> bool {
         self.asker_optional.as_ref().is_some_and(|it| !it.is_mapped)
     }
 
-    /// Whether both ask for the same landing, at whatever time and by whatever channel.
+    /// Whether this request asks for the same landing as `first`. Only the expiry and the ingress may differ.
     pub fn repeats(&self, first: &LandingRequestV1) -> bool {
         LandingRequestV1 { expires_at: first.expires_at, ingress: first.ingress, ..self.clone() } == *first
     }
 }
 
-/// The request behind a check or an intent. With the commit below the candidate, it determines the candidate.
+/// The landing request that a check job or an intent is for. Runners and verifiers rebuild the candidate from this
+/// record and from the commit on which the candidate was built.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RequestedV1 {
@@ -121,7 +128,7 @@ pub struct RequestedV1 {
     /// The method.
     #[n(1)]
     pub method: LandingMethod,
-    /// The commit at which the change leaves the branch, or its parent.
+    /// The commit from which the change starts: a commit of the branch, or of the parent request.
     #[n(2)]
     pub base: Bytes,
     /// The head of the change.
@@ -145,15 +152,16 @@ pub struct ParentV1 {
     /// Its id.
     #[n(0)]
     pub request_id: Digest,
-    /// Its newest commit that the child contains. The child's own commits begin above that one.
+    /// The parent's newest commit that the other request, its *child*, contains. The child's own commits follow that
+    /// commit.
     #[n(1)]
     pub commit: Bytes,
-    /// The commit as which it has landed. `None` while it is open.
+    /// The commit that has landed for the parent. `None` while the parent is open.
     #[n(2)]
     pub landed_as_optional: Option<Bytes>,
 }
 
-/// What the relay has seen on the forge, before a request joins the line.
+/// What the relay has seen on the forge, before a request takes its place in the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct OnForgeV1 {
@@ -165,11 +173,11 @@ pub struct OnForgeV1 {
     pub is_ready: bool,
 }
 
-/// What a gate has made of a request on top of one commit.
+/// A gate's report that it has applied a request's change on top of one commit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BuildV1 {
-    /// The commit below. Empty for a new ref.
+    /// The commit on which the change was applied. Empty for a new ref.
     #[n(0)]
     pub onto: Bytes,
     /// The result.
@@ -180,13 +188,14 @@ pub struct BuildV1 {
 /// The result of a build.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum BuildResult {
-    /// The candidate, what it brings, and the digest of its change. That digest is zero for the method `exact`.
+    /// The change applies. Contains the candidate, its contents, and the digest of the change. That digest is zero for
+    /// the method `exact`.
     #[n(1)]
     Commit(#[n(0)] Bytes, #[n(1)] ContentsV1, #[n(2)] Digest),
     /// The change does not apply, for this reason.
     #[n(2)]
     Conflict(#[n(0)] Text),
-    /// The commit below has the change already.
+    /// The commit `onto` contains the change already.
     #[n(3)]
     Empty,
 }
@@ -198,15 +207,17 @@ pub struct ReviewedV1 {
     /// The review.
     #[n(0)]
     pub intent_digest: IntentDigest,
-    /// Its landing.
+    /// The landing that the review has shown.
     #[n(1)]
     pub land: LandPayload,
 }
 
-/// The part that an intent has in the approval of a change. Both variants have the digest of the change.
+/// The role of an intent where persons approve a change rather than one commit. Both variants contain the digest of the
+/// change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ChangeApprovalV1 {
-    /// Persons answer this intent, and it is never decided. Contains the request's previous review.
+    /// The intent is a review: persons answer it, but it is never decided itself. Contains the request's previous
+    /// review, if any.
     #[n(1)]
     Review(#[n(0)] Digest, #[n(1)] Option<ReviewedV1>),
     /// The approvals of this review decide the intent.
@@ -228,9 +239,9 @@ words! {
     RequestEnd {
         /// The ref has moved to its commit.
         1 Landed "landed",
-        /// Its agent has withdrawn it, or a person who lets the agent ask again.
+        /// Its agent or a person has withdrawn it. The agent may ask again.
         2 Withdrawn "withdrawn",
-        /// A person or an operator has taken it out.
+        /// A person or an operator has removed it from the queue.
         3 Removed "removed",
         /// A person has asked for changes, or persons have declined it.
         4 SentBack "sent_back",
@@ -238,9 +249,9 @@ words! {
         5 Stopped "stopped",
         /// Its agent or its gate is revoked.
         6 Revoked "revoked",
-        /// Its time is over.
+        /// It has expired.
         7 Expired "expired",
-        /// It does not apply to the branch.
+        /// Its change conflicts with the branch.
         8 Conflict "conflict",
         /// The branch has the change already.
         9 Empty "empty",
@@ -286,7 +297,7 @@ pub enum QueueActV1 {
     /// The gate asks for the step that is due: a check, a freeze, or an end.
     #[n(3)]
     Advance(#[n(0)] Digest),
-    /// The gate gives up an intent whose ballot an outage has ended. The request gets a new one.
+    /// The gate gives up an intent because an outage has ended its ballot. The request gets a new intent.
     #[n(4)]
     Retry(#[n(0)] Digest, #[n(1)] IntentDigest),
     /// The agent, a person or the gate ends the request, with these reasons and comments.
@@ -295,7 +306,8 @@ pub enum QueueActV1 {
     /// The relay reports what it has seen on the forge.
     #[n(6)]
     Forge(#[n(0)] Digest, #[n(1)] OnForgeV1),
-    /// The gate lists the commits and lines of a request, above this commit of its parent.
+    /// The gate lists the commits and changed lines of a request. If the request has a parent, the act names the
+    /// parent's commit after which the list starts.
     #[n(7)]
     List(#[n(0)] Digest, #[n(1)] Option<Bytes>, #[n(2)] ContentsV1),
     /// A person moves a request to the front.
@@ -328,10 +340,10 @@ pub enum QueueChange {
     /// It has joined the queue.
     #[n(1)]
     Requested(#[n(0)] Box<LandingRequestV1>),
-    /// It has this build. The flag is set if the commit below had not landed.
+    /// The gate has built it. The flag is set if the commit on which it was built had not landed yet.
     #[n(2)]
     Built(#[n(0)] BuildV1, #[n(1)] bool),
-    /// It goes on without this intent.
+    /// This intent of the request has ended, but the request stays open.
     #[n(3)]
     Dropped(#[n(0)] IntentDigest),
     /// It has ended.
@@ -343,19 +355,20 @@ pub enum QueueChange {
     /// The relay has seen this on the forge.
     #[n(6)]
     OnForge(#[n(0)] OnForgeV1),
-    /// These are its own commits and lines.
+    /// The gate has listed its commits and changed lines, without those of a parent.
     #[n(7)]
     Listed(#[n(0)] ContentsV1),
-    /// It builds on this request.
+    /// It builds on this parent request.
     #[n(8)]
     Stacked(#[n(0)] ParentV1),
-    /// Its approved review also holds in this epoch.
+    /// Its approved review stays valid in this autonomy epoch.
     #[n(9)]
     ReviewKept(#[n(0)] AutonomyEpoch),
     /// A person has moved it to the front.
     #[n(10)]
     MovedToFront,
-    /// It goes on without this intent, and persons decide it, because it exceeds this limit of the verifiers.
+    /// This intent has ended, because the change exceeds this size limit of the verifiers. The request stays open, and
+    /// persons decide it.
     #[n(11)]
     TooLarge(#[n(0)] IntentDigest, #[n(1)] Text),
 }
@@ -366,7 +379,8 @@ impl QueueEventV1 {
         if let QueueChange::Ended(end) = &self.change { Some(end) } else { None }
     }
 
-    /// The intent that a person has sent back, and that person.
+    /// If the request has ended as `SentBack`, returns its last intent and the person who sent it back, who is the
+    /// author of the last remark.
     pub fn sent_back(&self) -> Option<(IntentDigest, &SubjectId)> {
         let end = self.end().filter(|it| it.cause == RequestEnd::SentBack)?;
         Some((end.intent_optional?, &end.remarks.last()?.0))

@@ -93,7 +93,7 @@ pub struct RedVerdictV1 {
     /// Canonical bytes of the scope's identifier. Empty for *everything*.
     #[n(2)]
     pub scope_value: Bytes,
-    /// Numbers of the requested verbs in addition to the freeze.
+    /// What the stop should do in addition to the freeze, as the numbers of `NegativeVerb` values.
     #[n(3)]
     pub negative_verbs: Vec<u64>,
     /// Digest of the requested rollback plan. The intent must bind the same plan.
@@ -108,9 +108,9 @@ pub struct RedVerdictV1 {
 }
 
 impl RedVerdictV1 {
-    /// The id of a RED that an officer has ordered. Its first half comes from the order, and its
-    /// second half from the officer's name. The name cannot have a field of its own: an earlier
-    /// build could not read such a RED, and would stop everything.
+    /// Returns the verdict id of a RED that an officer (a person or operator) has ordered. Its first half is derived
+    /// from the order's id, and its second half from the officer's name. The name cannot have a field of its own: an
+    /// earlier build could not read such a RED, and would stop everything.
     pub fn id_of_order(order_id: &Digest, officer: &SubjectId) -> Digest {
         with_officer(Digest::of(&order_id.0), officer)
     }
@@ -121,6 +121,7 @@ impl RedVerdictV1 {
     }
 }
 
+/// Replaces the second half of `id` with the second half of a digest of the officer's name.
 fn with_officer(mut id: Digest, officer: &SubjectId) -> Digest {
     let name = Digest::of_parts(&[b"redlatch/v1/red-officer\0", officer.as_str().as_bytes()]);
     id.0[16..].copy_from_slice(&name.0[16..]);
@@ -244,7 +245,7 @@ pub struct RaiseOrderV1 {
     /// What to stop.
     #[n(1)]
     pub scope: RedScope,
-    /// Requested verbs in addition to freeze and fence, ascending.
+    /// What the stop should do besides freezing the scope and raising the autonomy epoch, ascending.
     #[n(2)]
     pub verbs: Vec<NegativeVerb>,
     /// Digest of the plan that the intent binds, if the order asks for a rollback.

@@ -9,9 +9,10 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::Name;
 
-/// The branches with which a relay keeps late pushes from landing. They are always protected, and no landing moves one.
+/// The prefix of the *fences*: helper branches with which a relay makes delayed pushes fail. They are always protected,
+/// and no landing moves a fence.
 pub const FENCES: &str = "refs/heads/redlatch-fence/";
-/// Tags. A landing can create one, and never moves it.
+/// The prefix of tags. A landing can create a tag, but never moves one.
 pub const TAGS: &str = "refs/tags/";
 
 /// What persons have decided about the refs of one repository. It is a part of the constitution.
@@ -21,7 +22,7 @@ pub struct ProtectionV1 {
     /// The repository.
     #[n(0)]
     pub repository: Name,
-    /// Beginnings of the full names of the protected branches and tags. If empty, all are protected.
+    /// Prefixes of the full names of the protected branches and tags. If the list is empty, all refs are protected.
     #[n(1)]
     pub ref_prefixes: Vec<Text>,
     /// Whether a landing may contain submodule entries.
@@ -30,23 +31,29 @@ pub struct ProtectionV1 {
 }
 
 impl ProtectionV1 {
-    /// Whether every prefix is one of branches or of tags.
+    /// Whether the list is within its limit, and every prefix begins with `refs/heads/` or `refs/tags/`.
     pub fn is_valid(&self) -> bool {
         let is_prefix = |it: &Text| ["refs/heads/", TAGS].iter().any(|kind| it.as_str().starts_with(kind));
         self.ref_prefixes.len() <= crate::limits::CHECK_LISTED_MAX && self.ref_prefixes.iter().all(is_prefix)
     }
 
-    /// Whether only a decision moves this ref. Letter case is ignored, because some file systems ignore it.
+    /// Whether the ref is protected, so that only a decision moves it. Letter case is ignored, because some file
+    /// systems ignore it.
+    ///
+    /// Besides the refs with a listed prefix, this protects every ref that could hide or block one of them. Reserved
+    /// names are always protected, and so are all refs that are not branches, tags or notes.
     pub fn covers(&self, reference: &str) -> bool {
         let reference = reference.to_lowercase();
         let begins = |prefix: &str| reference.starts_with(&prefix.to_lowercase());
-        // Git reads a name such as `main` or `origin/main` as a tag before it reads it as a branch.
+        // Git reads a name such as `main` or `origin/main` as a tag before it reads it as a branch. So a tag with such
+        // a name would hide the protected branch.
         let hides = |prefix: &str| {
             let short = prefix.trim_start_matches("refs/heads/");
             let is_hidden_by = |it: &&str| begins(&format!("{TAGS}{it}{short}"));
             !short.is_empty() && ["", "heads/", "origin/", "remotes/origin/"].iter().any(is_hidden_by)
         };
-        // With a branch `release`, git cannot create `release/1`.
+        // While a branch `release` exists, git cannot create `release/1`. So that branch would block the prefix
+        // `release/`.
         let blocks = |prefix: &str| prefix.to_lowercase().starts_with(&format!("{reference}/"));
         let is_known_kind = ["refs/heads/", TAGS, "refs/notes/"].into_iter().any(begins);
         let is_reserved = [FENCES.trim_end_matches('/'), "refs/heads/refs/", "refs/tags/refs/"].into_iter().any(begins);
@@ -58,7 +65,7 @@ impl ProtectionV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether only a decision moves this ref.
+    /// Whether the ref is protected, so that only a decision moves it.
     pub fn protects(&self, reference: &GitRef) -> bool {
         self.protection_of(&reference.repository).covers(reference.reference.as_str())
     }
@@ -109,16 +116,17 @@ pub struct GateReportV1 {
     /// The refs that have moved without the gate, each from its head in the journal to the one in the repository.
     #[n(3)]
     pub moved: Vec<LandPayload>,
-    /// Why others than the gate can move a protected ref. Empty if the gate knows no reason.
+    /// A weakness that lets others than the gate move a protected ref. Empty if the gate knows of none.
     #[n(4)]
     pub weakness: Text,
-    /// What the gate cannot read of the protection.
+    /// The parts of the repository's protection that the gate cannot read, and so cannot check.
     #[n(5)]
     pub unknown: Text,
 }
 
 impl GateReportV1 {
-    /// What holds before the first report: a gate with hooks, and no drift.
+    /// Returns the report that is assumed before a gate has sent its first one: the gate uses hooks and is no relay, no
+    /// ref has moved, and no weakness is known.
     pub fn first(repository: Name) -> GateReportV1 {
         GateReportV1 {
             repository,
