@@ -6,7 +6,8 @@ use std::{env, fs};
 
 use prost::Message;
 
-/// prost derives `Eq` and `Hash` for no message that has a list of messages. Release 1.0.0 has them for these.
+/// Messages for which the build adds `Eq` and `Hash`. prost does not derive these traits for a message that contains a
+/// list of messages. In release 1.0.0 these messages implement both traits, so they must keep them.
 const KEPT_HASHABLE: [&str; 8] = [
     "EvidenceResponse",
     "KeyResponse",
@@ -41,13 +42,13 @@ fn main() -> Result<(), Box<dyn Error>> {
 /// codec for clients and servers.
 fn make_servers_strict(generated: &Path) -> Result<(), Box<dyn Error>> {
     let text = fs::read_to_string(generated)?;
-    let mut server = false;
+    let mut is_in_server_module = false;
     let mut strict = String::with_capacity(text.len());
     for line in text.lines() {
         if let Some(name) = line.trim().strip_prefix("pub mod ") {
-            server = name.contains("_server");
+            is_in_server_module = name.contains("_server");
         }
-        let line = if server {
+        let line = if is_in_server_module {
             line.replace("tonic_prost::ProstCodec", "crate::strict::StrictCodec")
         } else {
             line.to_owned()

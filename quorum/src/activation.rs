@@ -5,12 +5,15 @@
 //!          ─▶ at the end: compare with a majority of the nodes ─▶ read again if a node left something out
 //! ```
 //!
-//! Proven state is stored, so a restart needs no node to prove it again. A key share cannot sign until a receipt proves
-//! the activation of its key. Otherwise some verifiers could sign with a key that others never confirmed. The verifier
-//! votes only under the terms that it has proven itself.
+//! The *trust* is what this verifier has proven about the journal. The *terms* are the part of it that a ballot needs:
+//! roster, required approvals and quorum key. A `Condition` shows operators whether the verifier is ready.
+//!
+//! Proven state is stored, so after a restart no node has to prove it again. A key share cannot sign until a receipt
+//! proves the activation of its key. Otherwise some verifiers could sign with a key that others never confirmed. The
+//! verifier votes only under the terms that it has proven itself.
 //!
 //! Some changes need a restart of the process: other verifiers, another organism epoch, and a voided quorum key. The
-//! key ceremony runs under the roster with which the process started.
+//! reason is that the key ceremony runs under the roster with which the process started.
 //!
 //! After the nodes have lost the journal, an act of the root begins a new history of it:
 //!
@@ -19,8 +22,9 @@
 //!       ─▶ each act that has begun a history, in order ─▶ the witness enters it ─▶ store the position
 //! ```
 //!
-//! Leaves that were read before may be lost, so they are read again. A verifier that was away during several recoveries
-//! enters all of them. Until then the witness cosigns no head.
+//! The new history may lack leaves that were read before, so the journal is read again from its start. If the verifier
+//! was offline during several recoveries, its witness enters all their histories in order. Until then the witness
+//! cosigns no head.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,7 +89,9 @@ pub(crate) struct Activation<S> {
     pub(crate) boot_counter: Arc<BootCounter<S>>,
     pub(crate) witness: Arc<StoredWitness<S>>,
     pub(crate) alarm: Alarm,
-    /// A majority confirms that the journal was read to its end, and that the quorum has no key yet.
+    /// True if a majority of the nodes confirms that the journal was read to its end, and the journal has no quorum
+    /// key.
+    /// A key ceremony begins only then.
     pub(crate) journal_has_no_key: AtomicBool,
 }
 
@@ -155,7 +161,8 @@ impl<S: Store> Activation<S> {
         }
     }
 
-    /// Compares the journal as read with a majority of the nodes. Returns true if it was read completely.
+    /// Compares what this verifier has read with the state that a majority of the nodes confirms. Returns true if the
+    /// verifier has read all of it. Also updates `condition` and `journal_has_no_key`.
     async fn compare(&self, follower: &mut Follower, rng: &mut ChaCha20Rng, condition: &Condition) -> bool {
         let mut nonce = Digest::ZERO;
         rng.fill_bytes(&mut nonce.0);
@@ -194,17 +201,18 @@ impl<S: Store> Activation<S> {
             return Ok(());
         }
         let store = self.store.clone();
-        let keep = world::blocking(move || {
+        let saving = world::blocking(move || {
             ballot_history::save_grants(&store, &grants)?;
             ballot_history::save_revoked_keys(&store, &keys)?;
             ballot_history::save_repositories(&store, &repositories)?;
             ballot_history::save_subjects(&store, &subjects)
         });
-        keep.await.map_err(|error| FatalCause::Storage(error.to_string()))
+        saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
-    /// Lets the witness enter the histories that acts of the root have begun. Returns false at an act that follows the
-    /// terms of this process: then the process must restart, and read the journal from the first leaf.
+    /// Lets the witness enter the histories that acts of the root have begun. Returns false at an act that is newer
+    /// than the terms with which this process started. The process must then restart, and read the journal from the
+    /// first leaf.
     async fn enter_histories(&self, batch: &Batch) -> Result<bool, Halt> {
         for (_, news) in &batch.news {
             let FollowedEvent::Proven(proven) = news else {
@@ -213,6 +221,7 @@ impl<S: Store> Activation<S> {
             let Some(recovery) = proven.event().recovery() else {
                 continue;
             };
+            // A recovery raises the organism epoch above its `last_number`. So this one is not in `self.terms` yet.
             if recovery.last_number >= self.terms.scope().organism_epoch {
                 return Ok(false);
             }
@@ -223,8 +232,9 @@ impl<S: Store> Activation<S> {
         Ok(true)
     }
 
-    /// Selects further events: grants (intents refer to them by id), subjects (their keys can end), revoked approval
-    /// keys, repositories, new histories, and boots of this verifier.
+    /// Selects the events that the follower must deliver besides the changes of the trust: grants (intents refer to
+    /// them by id), subjects (their keys can become invalid), revoked approval keys, repositories, new histories, and
+    /// boots of this verifier.
     fn wanted(&self, event: &Event) -> Wanted {
         let is_stored = grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
         if is_stored || repository(event).is_some() || event.recovery().is_some() {
@@ -236,8 +246,8 @@ impl<S: Store> Activation<S> {
     async fn save_position(&self, next: u64, trust: &Trust) -> Result<(), FatalCause> {
         let followed = FollowedV1 { next, trust: trust.kept().clone() };
         let store = self.store.clone();
-        let keep = world::blocking(move || store::save_followed(&store, &followed));
-        keep.await.map_err(|error| FatalCause::Storage(error.to_string()))
+        let saving = world::blocking(move || store::save_followed(&store, &followed));
+        saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
     /// Stores and applies what was read. Fails if the process must stop or restart.
@@ -258,15 +268,17 @@ impl<S: Store> Activation<S> {
             self.save_position(0, trust).await?;
             return Err(FatalCause::OtherTerms.into());
         }
-        if batch.trust.is_some() || batch.is_outside(*saved_position, SAVE_EVERY_LEAVES) {
+        let has_new_trust = batch.trust.is_some();
+        if has_new_trust || batch.is_outside(*saved_position, SAVE_EVERY_LEAVES) {
             self.save_position(batch.next, trust).await?;
             *saved_position = batch.next;
         }
-        if batch.trust.is_some() {
+        if has_new_trust {
             self.boot_counter.set_nodes(follower.nodes());
             let same_verifiers = trust.in_force().scope == self.terms.scope()
                 && trust.in_force().roster.verifiers == self.terms.roster().verifiers;
-            // All four verifiers must make the next key under one roster, which is the roster of their start.
+            // All four verifiers must generate the next key under the same roster, and each uses the roster with which
+            // its process started. So restart if a key is needed and the roster has changed since the start.
             let other_roster = trust.in_force().roster.roster_epoch != self.terms.roster().roster_epoch;
             let needs_new_key = trust.in_force().quorum_key.is_none() && other_roster;
             if !same_verifiers || needs_new_key {

@@ -4,7 +4,8 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FatalCause {
     /// The journal has changed the four verifiers or the organism epoch, or has voided the quorum key. The change is
-    /// stored already. It needs a restart, because the key ceremony runs under the roster of the start.
+    /// stored already. It needs a restart, because the key ceremony runs under the roster with which the process
+    /// started.
     #[error("the verifiers, their key or the organism epoch have changed: start this process again to apply it")]
     OtherTerms,
     /// A write or read of the store failed.
@@ -18,7 +19,7 @@ pub enum FatalCause {
     RolledBack {
         /// The peer, or the journal.
         who: String,
-        /// The number of the boot that it remembers.
+        /// The number of the boot that `who` remembers.
         remembered: u64,
         /// The number of this boot.
         generation: u64,
@@ -28,7 +29,7 @@ pub enum FatalCause {
     Share(String),
 }
 
-/// Stops the process when it is raised. The first cause counts.
+/// Stops the process when it is raised. If it is raised several times, the first cause is kept.
 pub(crate) type Alarm = redlatch_service::alarm::Alarm<FatalCause>;
 
 /// Stops the process if a panic ends a step before its writes are durable. The state in memory is then ahead of the

@@ -7,6 +7,9 @@
 //!   past     ballots of this verifier by proposer, resource and time   written with the vote
 //! ```
 //!
+//! Two more tables hold the URLs of added repositories and the ids of revoked approval keys. From all this, the file
+//! builds the *case*: the input that evaluators get for one intent.
+//!
 //! Times are journal times, taken from the freeze of each intent. So the counts do not depend on the local clock.
 
 use std::collections::BTreeSet;
@@ -35,7 +38,8 @@ const TABLE_ROWS_MAX: usize = 65_536;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// What a ballot is counted by. The value is the digest of the proposer or resource.
+/// The two indexes of the table `past`: each ballot has one row under its proposer, and one under its resource. The
+/// value is the digest of the proposer or resource.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BallotKey {
     Proposer(Digest),
@@ -51,7 +55,8 @@ impl BallotKey {
         ]
     }
 
-    /// The row key of the first ballot at or after this time.
+    /// The prefix of the row keys for the time `at`. The rows of all ballots at or after that time sort after it. A
+    /// whole row key also ends with the intent's digest.
     fn since(self, at: u64) -> Vec<u8> {
         let (kind, digest) = match self {
             BallotKey::Proposer(digest) => (b'p', digest),
@@ -61,17 +66,17 @@ impl BallotKey {
     }
 }
 
-/// The earlier ballots that an evaluation knows.
+/// Which earlier ballots are counted for an evaluation.
 enum KnownBallots {
-    /// All stored ballots, and these ones that are not stored yet.
+    /// All stored ballots, and also the listed ballots, which are still being evaluated.
     All(Vec<Arc<FrozenIntent>>),
-    /// Ballots whose vote was opened.
+    /// Only the ballots in which this verifier has revealed its vote.
     Opened,
     /// No ballots, because no evaluator reads their counts.
     Unneeded,
 }
 
-/// Collects what evaluators need to vote on the intent.
+/// Collects what evaluators need to vote on the intent. Also adds the intent to `active_evaluations`.
 pub(crate) fn case<S: Store>(
     store: &S,
     active_evaluations: &ActiveEvaluations,
@@ -82,7 +87,7 @@ pub(crate) fn case<S: Store>(
     read_case(store, &known, frozen, nonce)
 }
 
-/// Like [`case`], for evaluators that do not read earlier ballots. Counting them reads up to 4,000 rows.
+/// Like [`case`], for evaluators that do not read earlier ballots. This saves reading up to 4,000 rows.
 pub(crate) fn case_without_history<S: Store>(
     store: &S,
     frozen: Arc<FrozenIntent>,
@@ -97,6 +102,7 @@ pub(crate) fn advice_case<S: Store>(store: &S, frozen: Arc<FrozenIntent>, nonce:
     read_case(store, &KnownBallots::Opened, frozen, nonce)
 }
 
+/// Reads a case from the store. The fields that come from the constitution stay empty until `with_rules` fills them.
 fn read_case<S: Store>(
     store: &S,
     known: &KnownBallots,
@@ -139,6 +145,7 @@ pub(crate) fn with_rules<S: Store>(
     };
     let protection = constitution.protection_of(&land.resource.repository);
     case.allows_submodules = protection.allows_submodules;
+    // A repository that lists no prefixes has all its refs protected, which the case expresses as `None`.
     case.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
     case.path_rules = constitution.path_rules(&land.resource.repository);
     case.blocks = constitution.ratified_blocks(&land.resource.repository).cloned().collect();
@@ -200,8 +207,8 @@ fn count_history(
     Ok(BallotHistory { proposer_hour, proposer_day, resource_hour, resource_day })
 }
 
-/// Counts the ballots of the hour and of the day around this one. The rows of the hour are among those of the day, so
-/// they are read only once, unless the day has too many.
+/// Counts the ballots within an hour, and those within a day, of this intent's freeze. The rows of the hour are taken
+/// from the rows of the day. They are read separately only if the read of the day was cut off at its limit.
 fn count_hour_and_day(
     view: &dyn Reader,
     key: BallotKey,
@@ -226,15 +233,16 @@ fn count_hour_and_day(
     Ok((hour, day))
 }
 
-/// The first row key of the ballots that were frozen at most `span_ms` before or after this one, and the row key at
-/// which they end.
+/// The range of row keys (start, exclusive end) of the ballots whose intents were frozen at most `span_ms` before or
+/// after this intent.
 fn row_range(key: BallotKey, frozen: &FrozenIntent, span_ms: u64) -> (Vec<u8>, Vec<u8>) {
     let at = frozen.state_time();
     (key.since(at.saturating_sub(span_ms)), key.since(at.saturating_add(span_ms).saturating_add(1)))
 }
 
 /// Counts ballots on other intents that were frozen at most `span_ms` before or after this one. `pairs` are their rows.
-/// Later ballots count too, because the coordinator chooses the order of ballots.
+/// Intents that were frozen later count too. The coordinator chooses the order of ballots, and could otherwise keep the
+/// counts low by asking about the newest intent first.
 fn count_ballots(
     view: &dyn Reader,
     key: BallotKey,
@@ -272,8 +280,8 @@ fn is_opened(view: &dyn Reader, row_key: &[u8]) -> Result<bool, StorageError> {
     }
 }
 
-/// Ballots that are being evaluated, in order of arrival. Their rows are not written yet, so each ballot counts the
-/// earlier ones from this list.
+/// Ballots that are being evaluated, in order of arrival. Their rows are not written yet. So a new ballot takes
+/// them from this list when it counts earlier ballots.
 #[derive(Default)]
 pub(crate) struct ActiveEvaluations(Mutex<Vec<Arc<FrozenIntent>>>);
 
@@ -282,7 +290,7 @@ impl ActiveEvaluations {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a ballot at the end, and returns the ones before it.
+    /// Adds a ballot at the end, and returns the ballots before it. A repeated ballot moves to the end.
     fn begin(&self, frozen: &Arc<FrozenIntent>) -> Vec<Arc<FrozenIntent>> {
         let mut all = self.all();
         all.retain(|it| it.digest() != frozen.digest());
@@ -332,7 +340,7 @@ pub(crate) fn save_grants<S: Store>(store: &S, grants: &[AutonomyGrantV1]) -> Re
     })
 }
 
-/// Stores where the added repositories are.
+/// Stores the URLs of the repositories that persons have added.
 pub(crate) fn save_repositories<S: Store>(store: &S, added: &[RepositoryV1]) -> Result<(), StorageError> {
     for RepositoryV1 { name, url } in added {
         store.put(REPOSITORIES, name.as_str().as_bytes(), &url.to_canonical())?;
@@ -379,7 +387,8 @@ fn save_subject(view: &mut dyn Writer, subject: &ClientIdentityV1) -> Result<(),
     let id = subject.subject_id.as_str().as_bytes();
     let before: Option<ClientIdentityV1> = row(view, SUBJECTS, id, "subject")?;
     if let Some(before) = before {
-        // A revocation is final. It can name an earlier key if the journal has lost the last one.
+        // A stored revocation is final. An older record is ignored, unless it is a revocation: if the journal has lost
+        // the subject's latest key in a recovery, the revocation contains an earlier record.
         let is_revoked = subject.revoked_at_optional.is_some();
         let is_earlier = subject.created_at < before.created_at && !is_revoked;
         if before == *subject || before.revoked_at_optional.is_some() || is_earlier {

@@ -1,5 +1,5 @@
 //! Registers this boot in the journal. A verifier signs nothing before a majority of the nodes proves that its boot is
-//! registered.
+//! registered. A *boot* is one numbered start of the verifier. The journal *counts* a boot when it registers it.
 //!
 //! ```text
 //!   claim (signed boot number) ─▶ any node ─▶ leaf in the journal, proven by a majority ─▶ this boot may sign
@@ -10,8 +10,8 @@
 //! verifier does not trust the reply of the node that takes the claim: one lying node could confirm a boot that is not
 //! registered, or stop a healthy verifier. Peers remember boots too, so an attacker would have to reset both memories.
 //!
-//! To cosign heads of the journal, the verifier needs the confirmation of its peers only. Cosigning protects from a
-//! forged journal, which would not contain the later boot anyway.
+//! Cosigning heads of the journal is the exception: it needs only the peers' confirmation of this boot. Cosigning
+//! protects against a forged journal, and a forged journal would not reveal a later boot anyway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl<S: Store> BootCounter<S> {
         }
     }
 
-    /// Takes the nodes of a new roster.
+    /// Sets the nodes to which the claim is submitted, after the roster has changed.
     pub(crate) fn set_nodes(&self, nodes: &Nodes) {
         self.nodes.send_replace(nodes.clone());
     }
@@ -85,7 +85,8 @@ impl<S: Store> BootCounter<S> {
             {
                 Wanted::Proof
             }
-            // Needs no proof: the event only triggers a new submission.
+            // At the new level the journal may count boots. The event needs no proof, because it only makes `count`
+            // submit the claim again.
             Event::FeatureLevelRaised(..) => Wanted::Unproven,
             _ => Wanted::No,
         }
@@ -128,7 +129,7 @@ impl<S: Store> BootCounter<S> {
         while !*is_in_journal.borrow_and_update() {
             let refusal = self.submit(&command, &condition).await;
             if refusal == Some(Refusal::FeatureLevel) && !self.is_required {
-                // Wait until the feature level is raised.
+                // The journal does not count boots yet. Wait until its feature level is raised.
                 let _ = is_in_journal.changed().await;
             } else {
                 // Check again after a change, or after the pause.
@@ -138,7 +139,8 @@ impl<S: Store> BootCounter<S> {
         condition.met();
     }
 
-    /// Submits the claim once. Returns the refusal, if any, and shows operators what is missing.
+    /// Submits the claim once, and returns the journal's refusal, if any. While the verifier waits for this boot to be
+    /// counted, `condition` tells operators why.
     async fn submit(&self, command: &[u8], condition: &Condition) -> Option<Refusal> {
         let nodes = self.nodes.borrow().clone();
         let retry = Retry::SameAnswer;

@@ -7,6 +7,10 @@
 //!   member 1, with four confirmations of one transcript ─▶ ActivateQuorumKey ─▶ journal
 //! ```
 //!
+//! A *member* is a verifier, identified by its number in the roster. The code calls member 1 the *leader*, which has
+//! nothing to do with the leading node. The *transcript* is a digest of the ceremony's public messages and result.
+//! `redlatch_ballot::Ceremony` has the rules, and this file does their I/O.
+//!
 //! Member 1 has no special power: all four verifiers must take part. A failed ceremony is never resumed, and a new one
 //! can follow it. Each verifier keeps its share even if others fail, because the journal may still accept the four
 //! confirmations.
@@ -72,9 +76,9 @@ struct State {
     /// When the current ceremony began, or this process started.
     since: Monotonic,
     rng: ChaCha20Rng,
-    /// Confirmations by transcript and verifier.
+    /// The confirmations of all verifiers, by the digest of what they confirm, and then by signer.
     confirmations: BTreeMap<Digest, BTreeMap<VerifierId, Envelope>>,
-    /// Confirmations by this verifier.
+    /// The confirmations that this verifier has signed.
     own_confirmations: Vec<Envelope>,
 }
 
@@ -181,7 +185,8 @@ impl<S: Store> CeremonyRunner<S> {
         self.run(state, effects).await
     }
 
-    /// Only a message of member 1 begins a ceremony. Messages of other members are too early until then.
+    /// Checks that this message may make the verifier join a new ceremony. Only a message of member 1 may. Other
+    /// members get `TooEarly`, so that they retry after the message of member 1 has arrived.
     fn check_leader(&self, message: &Signed<CeremonyRound1V1>) -> Result<(), Refusal> {
         let leader = self.terms.by_identifier(LEADER_IDENTIFIER);
         let is_by_leader = leader.is_some_and(|it| it.vote_key == *message.key())
@@ -197,13 +202,13 @@ impl<S: Store> CeremonyRunner<S> {
     /// Begins a ceremony, and drops an unfinished one.
     async fn begin(&self, state: &mut State, id: CeremonyId) -> Result<(), Refusal> {
         let store = self.store.clone();
-        let known = world::blocking(move || store::begun(&store, &id)).await.map_err(|error| self.failed(&error))?;
+        let stored = world::blocking(move || store::begun(&store, &id)).await.map_err(|error| self.failed(&error))?;
         let deadline = self.now().saturating_add(CEREMONY_TIMEOUT_MS);
         let begin = Ceremony::begin(
             self.terms.clone(),
             self.seat.clone(),
             id,
-            known.as_ref(),
+            stored.as_ref(),
             self.boot.clone(),
             deadline,
             &mut state.rng,
@@ -252,14 +257,15 @@ impl<S: Store> CeremonyRunner<S> {
         let identifier = self.seat.identifier;
         let found = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
         let shares = found.map_err(|error| self.failed(&error))?;
-        let mut again = shares.iter().filter_map(|it| it.confirmation(&self.seat).ok());
-        if again.any(|it| it.to_canonical() == confirmation.body.0) {
+        let mut stored_confirmations = shares.iter().filter_map(|it| it.confirmation(&self.seat).ok());
+        if stored_confirmations.any(|it| it.to_canonical() == confirmation.body.0) {
             return Ok(());
         }
         let lost = StorageError::Unreadable("share that was just written");
         Err(self.failed(&lost))
     }
 
+    /// Queues a message for the member `to`, unless that member is this verifier or there is no ceremony.
     fn enqueue(&self, id: Option<CeremonyId>, to: u16, message: QueuedMessage) {
         if let Some(id) = id
             && to != self.seat.identifier
@@ -276,7 +282,7 @@ impl<S: Store> CeremonyRunner<S> {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Stops the process, because the store has failed.
+    /// Stops the process, because the store has failed. Returns the refusal for the request that was being handled.
     fn failed(&self, error: &StorageError) -> Refusal {
         self.alarm.raise(FatalCause::Storage(error.to_string()));
         Refusal::NotSupported
@@ -307,15 +313,17 @@ impl<S: Store> CeremonyRunner<S> {
         }
     }
 
-    /// Four confirmations of one transcript, sorted by verifier.
+    /// Returns four confirmations of the same transcript, sorted by verifier. `None` until all four have arrived.
     async fn complete(&self) -> Option<Vec<Envelope>> {
         let state = self.state.lock().await;
-        let all = self.terms.roster().verifiers.len();
-        let complete = state.confirmations.values().find(|it| it.len() == all)?;
+        let verifier_count = self.terms.roster().verifiers.len();
+        let complete = state.confirmations.values().find(|it| it.len() == verifier_count)?;
         Some(complete.values().cloned().collect())
     }
 
-    /// Whether a new ceremony should begin. A failed or finished one first gets its full time.
+    /// Whether a new ceremony should begin. This is so at once if the current ceremony has failed, or if there is
+    /// neither a ceremony nor a share. If this verifier has a share, from a finished ceremony or from before a restart,
+    /// the other confirmations may still arrive. It then first waits until `CEREMONY_TIMEOUT_MS` have passed.
     async fn is_ceremony_due(&self) -> bool {
         let mut state = self.state.lock().await;
         let now = self.now();
@@ -341,7 +349,7 @@ impl<S: Store> CeremonyRunner<S> {
             roster_epoch: self.terms.roster().roster_epoch,
             quorum_key_epoch: self.terms.next_key_epoch(),
         };
-        // The failure was logged. The next round retries.
+        // `begin` reports a failure itself, and the loop in `lead` retries.
         let _ = self.begin(&mut state, id).await;
     }
 }
@@ -400,7 +408,8 @@ pub(crate) async fn deliver_messages<S: Store>(ceremony_runner: Arc<CeremonyRunn
     }
 }
 
-/// Sends this verifier's confirmations to member 1 until the quorum has a key.
+/// Runs on the other three members: sends this verifier's confirmations to member 1 until the quorum has a key. Also
+/// checks the deadline of the current ceremony.
 pub(crate) async fn confirm<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, leader: Peer) {
     while !ceremony_runner.is_over() {
         let own_confirmations = {
@@ -413,7 +422,7 @@ pub(crate) async fn confirm<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, l
         };
         for confirmation in own_confirmations {
             let message = Message::Confirmation(confirmation.to_canonical());
-            // On failure, the next round sends it again.
+            // The result does not matter, because the next pass of the loop sends the confirmation again.
             let _ = peer_accepts(&leader, message).await;
         }
         world::sleep(POLL_INTERVAL).await;
@@ -424,8 +433,8 @@ async fn peer_accepts(peer: &Peer, message: Message) -> bool {
     matches!(peer.ceremony(message).await, Some(Ok(())))
 }
 
-/// Runs on member 1: begins ceremonies while there is no key, and submits the result of a complete one. `ready` says
-/// whether the whole journal was read without a key, and all peers are online.
+/// Runs on member 1: begins ceremonies while there is no key, and submits the result of a complete one. `ready` returns
+/// true if the journal was read to its end and has no key, and all peers are online.
 pub(crate) async fn lead<S: Store>(
     ceremony_runner: Arc<CeremonyRunner<S>>,
     nodes: Nodes,
@@ -436,6 +445,7 @@ pub(crate) async fn lead<S: Store>(
         if let Some(confirmations) = ceremony_runner.complete().await {
             let refusal = submit(&nodes, confirmations).await;
             // A frozen journal takes the key only after persons have reset the freeze, which may take hours.
+            // So log a refusal only if it differs from the previous one.
             if let Some(refusal) = refusal.filter(|it| Some(*it) != last_refusal) {
                 tracing::warn!(%refusal, "the journal does not accept the quorum key yet");
             }

@@ -39,16 +39,17 @@ pub struct VerifierConfig {
     /// `host:port` of the three other verifiers, by name.
     #[serde(alias = "fellows")]
     pub peers: BTreeMap<String, String>,
-    /// `host:port` of the sentinel. The verifier reports to it if the nodes sign two histories of the journal, and
-    /// returns the last outbox state that it remembers.
+    /// `host:port` of the sentinel. The verifier tells the sentinel if the nodes sign two histories of the journal. It
+    /// also sends the last state of the sentinel's outbox that it remembers, so that a rolled back sentinel is
+    /// detected.
     pub sentinel: String,
     /// The signing keys.
     pub keys: KeyFiles,
-    /// The addresses on which it listens.
+    /// The addresses on which the verifier listens.
     pub listen: Listen,
     /// The evaluators, which judge each intent.
     pub evaluate: EvaluateConfig,
-    /// What it writes to its log.
+    /// What the verifier writes to its log.
     pub logs: Logs,
     /// TLS: own certificate, certificate authority, and pinned keys of peers.
     pub tls: Tls,
@@ -86,7 +87,7 @@ impl Default for Listen {
     }
 }
 
-/// The content of the configured files. It was checked for contradictions before the verifier starts.
+/// The content of the configured files. `read` checks the files for contradictions before the verifier starts.
 pub struct VerifierFiles {
     /// TLS certificate, key, authority and pins.
     pub credentials: Credentials,
@@ -109,7 +110,7 @@ pub struct VerifierFiles {
 }
 
 impl VerifierFiles {
-    /// Reads everything.
+    /// Reads and checks all files that the configuration names, and creates the evaluators.
     ///
     /// # Errors
     /// [`StartFailure`] with the first setting or file that is missing or contradicts the others.
@@ -152,10 +153,10 @@ impl VerifierFiles {
     }
 }
 
-/// Refuses an address that the start cannot use.
+/// Checks the form of the configured addresses. On the first start, also requires the address of at least one node.
 fn check_addresses(config: &VerifierConfig, roster: &RosterV1) -> Result<(), StartFailure> {
     let nodes = roster.nodes.iter().map(|it| it.name.as_str());
-    // An admitted verifier also has the addresses in its first roster.
+    // A verifier that was admitted after the founding needs no configured address: the file `tls.roster` has addresses.
     let needs_address = is_new(&config.data) && config.tls.roster.as_os_str().is_empty();
     transport::check_addresses(nodes, &config.nodes, needs_address)?;
     let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
@@ -195,7 +196,9 @@ fn tolerance(genesis: &GenesisV1) -> Result<Tolerance, StartFailure> {
 fn passphrase(keys: &KeyFiles) -> Result<Passphrase, StartFailure> {
     let file = &keys.share_passphrase;
     let credential = &keys.share_credential;
-    let (key, read) = match (file.as_os_str().is_empty(), credential.is_empty()) {
+    let lacks_file = file.as_os_str().is_empty();
+    let lacks_credential = credential.is_empty();
+    let (key, read) = match (lacks_file, lacks_credential) {
         (false, true) => ("keys.share_passphrase", Passphrase::read(file)),
         (true, false) => ("keys.share_credential", Passphrase::of_credential(credential)),
         (true, true) => {

@@ -1,4 +1,5 @@
-//! The trust policy in force. It is shared by every part that verifies receipts and heads.
+//! The trust policy in force, which says whose signatures a receipt or a head of the journal needs. Every part of the
+//! verifier that checks receipts or heads shares this one value.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -19,6 +20,7 @@ impl CurrentTrust {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = policy.clone();
     }
 
+    /// Returns a copy of the current policy.
     pub(crate) fn now(&self) -> Policy {
         let policy = self.0.read().unwrap_or_else(PoisonError::into_inner);
         policy.clone()

@@ -25,7 +25,7 @@ pub(crate) struct BallotWriter<S> {
     store: S,
     vault: Arc<Vault>,
     waiting: std::sync::Mutex<Vec<WaitingWrite>>,
-    /// Held by the call that writes for all calls that wait.
+    /// The call that holds this lock writes the rows of all waiting calls.
     writing: Mutex<()>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct BallotWriter<S> {
 struct WaitingWrite {
     rows: Vec<Row>,
     findings: Option<NewFindings>,
-    /// Used once the rows are durable, and dropped if the write failed.
+    /// Signals that the rows are durable. If the write fails, it is dropped without a signal.
     written: oneshot::Sender<()>,
 }
 
@@ -48,12 +48,13 @@ impl<S: Store> BallotWriter<S> {
         self.waiting().push(WaitingWrite { rows, findings, written });
         let _guard = self.writing.lock().await;
         match outcome.try_recv() {
-            // An earlier call has written these rows with its own.
+            // An earlier call has written these rows together with its own rows.
             Ok(()) => return Ok(()),
             Err(TryRecvError::Closed) => {
                 let failed = "the write of several ballots failed";
                 return Err(StoreError::Failed(failed.into()).into());
             }
+            // No call has taken these rows yet, so this call writes all waiting rows.
             Err(TryRecvError::Empty) => {}
         }
         let group = std::mem::take(&mut *self.waiting());
@@ -67,7 +68,7 @@ impl<S: Store> BallotWriter<S> {
         }
         persist(&self.store, &self.vault, rows, findings).await?;
         for call in calls {
-            // The receiver of this call itself is not needed any more.
+            // Sending fails only if that call has stopped waiting.
             let _ = call.send(());
         }
         Ok(())
@@ -85,7 +86,7 @@ impl<S: Store> BallotWriter<S> {
 /// whole, so a concurrent call could overwrite a newer row with an older one.
 ///
 /// # Errors
-/// The store failed. Later effects were not carried out, and the caller must drop the state.
+/// The store failed. Later effects were not carried out, and the caller must not use the `Verifier` again.
 pub(crate) async fn run_effects<S: Store>(
     writer: &BallotWriter<S>,
     effects: Vec<VerifierEffect>,

@@ -1,7 +1,7 @@
 //! Refusals: why the journal did not carry out a command. The codes are stable.
 //!
 //! A refusal has a code and no free text, because the journal may store it and it must be equal on
-//! every replica. The table below also has the sentence for people and what they can do.
+//! every replica. For people, the table below adds an explanation and a hint to each code.
 //! `make docs` generates `docs/reference/refusals.md` from this table.
 //!
 //! *Not leader*, *unavailable* and *indeterminate* are not refusals. They are answers of one
@@ -12,6 +12,7 @@ use std::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
+// Defines `Refusal` from a table. Each row has the encoded number, the variant, the code, the explanation and the hint.
 macro_rules! refusals {
     ($($n:literal $variant:ident $code:literal $what:literal $hint:literal;)*) => {
         /// Why the journal refused a command. Nothing happened, except that an audit event may have

@@ -5,13 +5,14 @@
 //!   genesis ─▶ roster 1 ─link─▶ roster 2 ─link─▶ … ─link─▶ last proven roster
 //! ```
 //!
-//! A link is the receipt of a roster change. Clients and gates store the chain, and so follow the
-//! journal from a trusted genesis. The chain only grows, so a shorter chain, an old chain or a
-//! chain of another journal changes nothing. If two changes of one roster are proven, the journal
-//! has two histories, and nothing after the fork is trusted.
+//! A *link* is the receipt of a roster change. Clients and gates store the chain, and so follow the journal from a
+//! trusted genesis. The stored chain only grows. So it does not change if a node offers a shorter chain, an old chain
+//! or a chain of another journal. If two different changes of one roster are proven, the journal has two histories, and
+//! nothing after the fork is trusted.
 //!
-//! A recovery after the loss of the journal leads to a much later version, in a new history. The
-//! chain is then the same whether or not it has the lost changes, except for their links.
+//! A recovery after the loss of the journal begins a new history, whose first roster has a much higher version. Roster
+//! changes may have been lost with the journal. A chain that contains their links and a chain that lacks them both
+//! arrive at the same roster.
 //!
 //! [`crate::chain`] checks a single link. The chain does not prove that its last roster is still in
 //! force. Only a fresh status proves that.
@@ -32,7 +33,7 @@ use crate::sign::Scope;
 /// Why a link is refused. The chain has not changed.
 #[derive(Debug, Error)]
 pub enum RefusedLink {
-    /// The link does not follow the roster that it must follow.
+    /// The link does not prove a valid change of the previous roster.
     #[error("the change after roster {after} is not valid: {why}")]
     Broken {
         /// The previous roster.
@@ -77,7 +78,7 @@ pub enum Step {
 /// The rosters from the genesis on. Each is proven by its predecessor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RosterChain {
-    /// The earlier rosters. Link `n` leads from roster `n` to the next one.
+    /// All rosters before `last`. `links[n]` leads from `rosters[n]` to the next roster.
     rosters: Vec<TrustedRoster>,
     links: Vec<Receipt>,
     last: TrustedRoster,
@@ -107,22 +108,26 @@ impl RosterChain {
         self.last.roster()
     }
 
-    /// Whether the last proven list and boot policy refuse this build of a gate, effector or runner.
+    /// Whether a gate, effector or runner is refused because of its executable: the boot policy is `refuse`, and the
+    /// last proven roster has a list of service builds without this build. `build` returns the digest of the
+    /// executable.
     pub fn refuses_service<'a>(&self, build: impl FnOnce() -> &'a str) -> bool {
         let listed = &self.roster().builds;
         !listed.services.is_empty() && self.boot_policy() == BootPolicy::Refuse && listed.lacks_service(build)
     }
 
-    /// Only an act of the root changes the kernel, and each act is a link.
+    /// Returns the boot policy in the kernel of the root's latest act, or the first boot policy if the chain has no
+    /// act.
+    /// The links are enough to find it, because only an act of the root changes the kernel, and each act is a link.
     fn boot_policy(&self) -> BootPolicy {
-        let of_act = |link: &Receipt| {
+        let boot_policy_of_act = |link: &Receipt| {
             let event = Event::from_canonical(&link.leaf).ok()?;
             let GovernanceChange::RootAct(act, _) = event.governance_change()? else {
                 return None;
             };
             Some(BootPolicy::of(&act.kernel))
         };
-        self.links.iter().rev().find_map(of_act).unwrap_or(self.first_boot_policy)
+        self.links.iter().rev().find_map(boot_policy_of_act).unwrap_or(self.first_boot_policy)
     }
 
     /// The organism, and its epoch after the last act of the root.
@@ -135,14 +140,15 @@ impl RosterChain {
         self.roster().roster_epoch
     }
 
-    /// The journal's name. A recovery changes its history.
+    /// The journal's name. It contains the number of the history, so a recovery changes it.
     pub fn origin(&self) -> &Origin {
         self.last.policy().origin()
     }
 
-    /// The lowest number that the journal can have issued in its current history. It holds for
-    /// markers, epochs and all other numbers, and is 0 in the first history. A recovery puts all
-    /// numbers after the highest one of the earlier history, and its own roster gets the first.
+    /// The lowest number that the journal can have issued in its current history. This bound holds for
+    /// markers, epochs and all other counters, and is 0 in the first history. A recovery moves all counters above the
+    /// highest number of the earlier history, and gives the first new number to its own roster. So the result is the
+    /// version of the first roster of the current history.
     pub fn first_number(&self) -> u64 {
         let history = self.origin().history;
         let is_earlier = |it: &TrustedRoster| it.policy().origin().history != history;
@@ -159,7 +165,7 @@ impl RosterChain {
         rosters.flat_map(|it| &it.roster().nodes)
     }
 
-    /// Whether a node or verifier of this name has left, and the last roster has none.
+    /// Whether an earlier roster has a node or verifier of this name, and the last roster does not.
     pub fn has_removed(&self, name: &str) -> bool {
         let mut earlier = self.rosters.iter();
         !self.roster().has_seat(name) && earlier.any(|it| it.roster().has_seat(name))
@@ -170,7 +176,7 @@ impl RosterChain {
         &self.links
     }
 
-    /// Adds a link if the whole policy of the previous roster accepts it.
+    /// Adds a link if all signers that the previous roster's trust policy requires have signed it, witnesses included.
     ///
     /// # Errors
     /// [`RefusedLink`]. The chain has not changed then.
@@ -178,8 +184,11 @@ impl RosterChain {
         self.add_link_among(link, &[])
     }
 
-    /// Like [`RosterChain::add_link`], for one of the links in `all`. Lost witnesses never sign. So the nodes suffice
-    /// for a link that leads to a replacement by the root, and the chain then grows up to that act at once.
+    /// Like [`RosterChain::add_link`], but can look ahead in `all`, the list of links from which `link` comes.
+    ///
+    /// If witnesses were lost, a link may never get their signatures. The signatures of the nodes are then enough,
+    /// provided that `all` leads from this link to an act in which the root replaces parties. In that case, all links
+    /// up to that act are added at once.
     ///
     /// # Errors
     /// [`RefusedLink`]. The chain has not changed then.
@@ -199,7 +208,9 @@ impl RosterChain {
         Ok(Step::Next)
     }
 
-    /// The links from `first` up to an act that replaces parties, each with the roster that its nodes prove.
+    /// Follows the links from `first` up to an act that replaces parties, and requires only the signatures of the
+    /// nodes.
+    /// Returns each link with the roster to which it leads. `None` if a link is invalid or `all` has no such act.
     fn steps_to_replacement(&self, first: &Receipt, all: &[Receipt]) -> Option<Vec<(Receipt, TrustedRoster)>> {
         let later = all.iter().skip_while(|it| *it != first).skip(1);
         let mut trusted = self.last.clone();
@@ -214,7 +225,7 @@ impl RosterChain {
         None
     }
 
-    /// Checks a link to a roster version that the chain has. The link is either the same change,
+    /// Checks a link to a roster version that the chain already has. The link is either the same change,
     /// perhaps with another proof, or a second change.
     fn check_known_link(&self, position: usize, link: &Receipt) -> Result<Step, RefusedLink> {
         let stored = &self.links[position];
@@ -222,7 +233,8 @@ impl RosterChain {
             return Ok(Step::Known);
         }
         let before = &self.rosters[position];
-        // Stolen node keys can invent an unwitnessed link. The root's act has superseded its roster, so it proves no fork.
+        // If the stored link was accepted without witnesses, a thief of node keys could have invented it. A later act
+        // of the root has superseded its roster anyway. So a link that differs from it does not prove a fork.
         if !replaces_parties(stored) && before.follow(stored, RequiredSigners::Quorum).is_err() {
             return Ok(Step::Known);
         }
@@ -235,16 +247,15 @@ impl RosterChain {
         }
     }
 
-    /// The position of the chain's link that leads to the same roster version. `None` if there is
-    /// none.
+    /// The index of the stored link that leads to the same roster version as `link`. `None` if no stored link does.
     fn position_of(&self, link: &Receipt) -> Option<usize> {
         let epoch = roster_epoch_of(link)?;
-        let known = self.rosters.iter().chain([&self.last]);
-        let mut proven_by_a_link = known.skip(1);
+        let all_rosters = self.rosters.iter().chain([&self.last]);
+        let mut proven_by_a_link = all_rosters.skip(1);
         proven_by_a_link.position(|it| it.roster().roster_epoch == epoch)
     }
 
-    /// The policy that receipts must meet now. `configured` is the policy that the user has. If its
+    /// The trust policy that receipts must meet now. `configured` is the policy that the user has. If its
     /// keys are those of the last roster, it still applies. If its keys are those of an earlier
     /// roster, or if it is for an earlier history, it is outdated, and the last roster's policy
     /// applies.
@@ -252,17 +263,18 @@ impl RosterChain {
     /// # Errors
     /// [`PolicyMismatch`] if the policy must not be used.
     pub fn policy(&self, configured: &Policy) -> Result<Policy, PolicyMismatch> {
-        let found = configured.origin();
+        let configured_origin = configured.origin();
         let origin = self.origin();
-        let is_same_journal = found.stage.leads_to(origin.stage) && found.organism == origin.organism;
-        if !is_same_journal || found.history > origin.history {
+        let is_same_journal =
+            configured_origin.stage.leads_to(origin.stage) && configured_origin.organism == origin.organism;
+        if !is_same_journal || configured_origin.history > origin.history {
             return Err(PolicyMismatch::OtherJournal {
-                policy: found.to_string().into(),
+                policy: configured_origin.to_string().into(),
                 rosters: origin.to_string().into(),
             });
         }
         let has_last_keys = configured.has_keys_of(self.roster());
-        if has_last_keys && found == origin {
+        if has_last_keys && configured_origin == origin {
             return Ok(configured.clone());
         }
         let mut earlier = self.rosters.iter();

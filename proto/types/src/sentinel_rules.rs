@@ -1,9 +1,10 @@
 //! The sentinel's policy as text: its settings in TOML, as `redlatch-sentinel config policy` prints
 //! them. The roster pins the SHA-256 of the text.
 //!
-//! An act of the root can add entries to `allowed` in the section `[rules]` without a freeze. This
-//! module finds these entries. It does not parse TOML. It knows only the form in which the sentinel
-//! prints the list, and refuses every text in which a line could belong to a longer string.
+//! The list `allowed` in the section `[rules]` names the repositories and refs on which the sentinel allows actions. An
+//! act of the root can add entries to this list without a freeze. This module compares two policies, and finds the
+//! added entries. It does not parse TOML. It knows only the two forms below, in which the sentinel prints the list. It
+//! refuses every text that could contain a multi-line string, because a line of that string could imitate the list.
 //!
 //! ```text
 //!   [rules]                             [rules]
@@ -20,7 +21,7 @@ use crate::records::AddedPinV1;
 /// Longest policy that an act of the root can extend, in bytes.
 pub const POLICY_BYTES_MAX: usize = 64 * 1_024;
 
-/// How an entry of `allowed` begins that is about every repository that persons have added.
+/// An entry of `allowed` with this prefix applies to every repository that persons have added.
 pub const EVERY_ADDED: &str = "*:";
 
 /// A policy, split into the entries of `allowed` and all other lines.
@@ -30,14 +31,14 @@ struct PolicyText<'a> {
 }
 
 impl AddedPinV1 {
-    /// The entries that the later policy allows in addition, in ascending order. `None` if there
-    /// are none, if the policies differ in anything else, or if a text is ambiguous.
+    /// The entries that the later policy allows in addition, in ascending order. `None` if no
+    /// entry was added, if the policies differ in anything else, or if a text is ambiguous.
     pub fn added_repositories(&self) -> Option<Vec<&str>> {
         let earlier = read(&self.earlier.0)?;
         let later = read(&self.later.0)?;
         let only_adds = earlier.other_lines == later.other_lines && earlier.allowed.is_subset(&later.allowed);
-        let new: Vec<&str> = later.allowed.difference(&earlier.allowed).copied().collect();
-        (only_adds && !new.is_empty()).then_some(new)
+        let added: Vec<&str> = later.allowed.difference(&earlier.allowed).copied().collect();
+        (only_adds && !added.is_empty()).then_some(added)
     }
 
     /// Whether the later policy differs from the earlier one only by more allowed repositories.
@@ -52,7 +53,7 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
         return None;
     }
     let text = std::str::from_utf8(policy).ok()?;
-    // Without these, every string ends on the line on which it begins.
+    // Refuse triple quotes and carriage returns. Then every string ends on the line on which it begins.
     if text.contains("\"\"\"") || text.contains("'''") || text.contains('\r') {
         return None;
     }
@@ -76,8 +77,9 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
                     line => allowed.insert(entry(line.strip_prefix("    ")?.strip_suffix(',')?)?),
                 };
             },
-            Some(only) => {
-                allowed.insert(entry(only.strip_suffix(']')?)?);
+            // The list has a single entry, on the same line.
+            Some(rest) => {
+                allowed.insert(entry(rest.strip_suffix(']')?)?);
             }
         }
     }

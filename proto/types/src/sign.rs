@@ -4,8 +4,12 @@
 //! The signed bytes are `"redlatch/v1/" || type || 0x00 || organism id || organism epoch ||
 //! sha256(body)`. They name the kind of record, the organism and its epoch, so a signature is not
 //! valid for anything else. Ed25519 is checked strictly: S is below the group order, A and R are
-//! canonical, and no point has a small order. There is no batch verification, because it accepts
-//! other signatures than a single check.
+//! canonical, and no point has a small order. (A is the public key, and R and S are the two halves of
+//! the signature, as in RFC 8032.) There is no batch verification, because it does not accept exactly the same
+//! signatures as a single check.
+//!
+//! A signed record travels in an `Envelope`. To *seal* a record means here to sign it, and to *open* an envelope means
+//! to verify and decode it. Nothing is encrypted.
 //!
 //! This module does not know which key may sign what. That depends on the state.
 
@@ -28,7 +32,7 @@ use crate::ids::OrganismId;
 #[error("the signature is not valid")]
 pub struct BadSignature;
 
-/// The bytes are not an acceptable Ed25519 public key. They are no point, not canonical, or of
+/// The bytes are not an acceptable Ed25519 public key. They are not a point, not canonical, or of
 /// small order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not an acceptable Ed25519 public key (not a point, not canonical, or of small order)")]
@@ -38,8 +42,8 @@ pub struct BadKey;
 /// found valid.
 ///
 /// # Errors
-/// [`BadSignature`] unless S < L, A and R are canonical points that are not of small order, and the
-/// cofactorless equation holds.
+/// [`BadSignature`] unless S is below the group order, A and R are canonical points that are not of small order, and
+/// the cofactorless equation holds.
 pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
     valid::VALID.check_once(key, message, signature, || verify_strictly(key, message, signature))
 }
@@ -65,9 +69,9 @@ pub fn check_key(key: &PublicKey) -> Result<(), BadKey> {
 }
 
 thread_local! {
-    /// Keys that this thread has found acceptable, each at the place that its first byte names.
-    /// Finding that out takes a fifth of a verification, and few keys sign most records. The result
-    /// depends on the bytes alone, so it never becomes wrong.
+    /// A cache of the keys that this thread has found acceptable, indexed by their first byte. The check of a key takes
+    /// a fifth of the time of a verification, and a few keys sign most records. The result depends on the key's bytes
+    /// alone, so a cached result never becomes wrong.
     static ACCEPTED: RefCell<[Option<ed25519_dalek::VerifyingKey>; 256]> =
         const { RefCell::new([None; 256]) };
 }
@@ -75,11 +79,11 @@ thread_local! {
 /// The key as a point, if it is acceptable.
 fn acceptable(key: &PublicKey) -> Option<ed25519_dalek::VerifyingKey> {
     ACCEPTED.with_borrow_mut(|accepted| {
-        let place = &mut accepted[usize::from(key.0[0])];
-        if place.is_none_or(|known| *known.as_bytes() != key.0) {
-            *place = Some(checked_point(key)?);
+        let slot = &mut accepted[usize::from(key.0[0])];
+        if slot.is_none_or(|cached| *cached.as_bytes() != key.0) {
+            *slot = Some(checked_point(key)?);
         }
-        *place
+        *slot
     })
 }
 
@@ -91,7 +95,7 @@ fn checked_point(key: &PublicKey) -> Option<ed25519_dalek::VerifyingKey> {
     (*canonical.as_bytes() == key.0 && !point.is_small_order()).then_some(canonical)
 }
 
-/// Why an [`ExternalKey`] gives no signature now, for people.
+/// A text for people that says why an [`ExternalKey`] cannot sign at the moment.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct CannotSign(pub String);
@@ -101,10 +105,10 @@ pub trait ExternalKey: Send + Sync {
     /// Returns a valid signature within a bounded time.
     ///
     /// # Errors
-    /// [`CannotSign`], at once while there is a known fault.
+    /// [`CannotSign`] if signing fails. While a fault is known, the call fails without waiting.
     fn sign(&self, message: &[u8]) -> Result<Signature, CannotSign>;
 
-    /// The known fault. Never waits.
+    /// The fault that is known to prevent signing, if there is one. Never waits.
     fn fault(&self) -> Option<CannotSign>;
 }
 
@@ -132,7 +136,8 @@ impl SigningKey {
         SigningKey(Secret::Memory(Box::new(ed25519_dalek::SigningKey::from_bytes(&seed))))
     }
 
-    /// A key that can fail. Its users call [`SigningKey::try_sign`] and [`Envelope::try_seal`].
+    /// Wraps a key outside this process. Signing with it can fail, so its users call [`SigningKey::try_sign`] and
+    /// [`Envelope::try_seal`].
     pub fn external(public_key: PublicKey, key: Arc<dyn ExternalKey>) -> SigningKey {
         SigningKey(Secret::External(public_key, key))
     }
@@ -142,7 +147,7 @@ impl SigningKey {
         matches!(self.0, Secret::External(..))
     }
 
-    /// Why the key is known to give no signature now.
+    /// The fault that is known to prevent signing, if there is one. Always `None` for a key in memory.
     pub fn fault(&self) -> Option<CannotSign> {
         match &self.0 {
             Secret::Memory(_) => None,
@@ -223,13 +228,14 @@ pub fn preimage(record_type: &str, scope: &Scope, body_digest: &Digest) -> Vec<u
     bytes
 }
 
-/// The signed bytes of a record that a subject writes into the brain. They name no organism, because a clone may have
-/// none, and because the record outlives an epoch. No other type has this name.
+/// The signed bytes of a record that a subject writes into the brain. They name no organism or epoch, because a git
+/// clone may belong to no organism, and because the record outlives an epoch. No other record type is called
+/// `brain-record`.
 fn authored_preimage(body: &[u8]) -> Vec<u8> {
     [&b"redlatch/v1/brain-record\0"[..], &Digest::of(body).0].concat()
 }
 
-/// Signs a record for the brain. The journal accepts this signature for nothing.
+/// Signs a record for the brain. The journal never accepts such a signature.
 pub fn sign_authored(key: &SigningKey, body: &[u8]) -> Signature {
     key.sign(&authored_preimage(body))
 }
@@ -242,8 +248,8 @@ pub fn verify_authored(key: &PublicKey, body: &[u8], signature: &Signature) -> R
     verify(key, &authored_preimage(body), signature)
 }
 
-/// A signed record, as it is sent and stored. It does not contain its kind: the place where it is
-/// used defines the kind.
+/// A signed record, as it is sent and stored. The envelope does not say which kind of record it contains. The reader
+/// knows the kind from the field or call in which the envelope arrives.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Envelope {
@@ -318,7 +324,7 @@ impl Envelope {
         Ok(Signed { record: T::from_canonical(&self.body.0)?, envelope: self.clone(), digest })
     }
 
-    /// Checks only the signature. Use this for records that count even if they cannot be decoded: a
+    /// Checks only the signature. Use this for records that must take effect even if they cannot be decoded: a
     /// RED (signed stop) that this build cannot read still stops everything.
     ///
     /// # Errors

@@ -7,8 +7,9 @@
 //!                            └──▶ (NodeIndex, Digest) to be stored ──fetch──▶ proofs
 //! ```
 //!
-//! Only *complete* subtrees are stored. Each is written once and never changes. Proofs compute all
-//! other hashes from them. This module does not store and does not verify. [`crate::merkle`]
+//! A *node* here is a node of the tree, not a server. A subtree is *complete* if it has all its 2^level leaves. Only
+//! the hashes of complete subtrees are stored. Each is written once and never changes. Proofs compute all other hashes
+//! from them. This module does not store and does not verify. [`crate::merkle`]
 //! verifies proofs, also for programs without a journal.
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
@@ -66,6 +67,7 @@ impl Frontier {
         let mut node = NodeIndex { level: 0, index: self.size };
         let mut hash = leaf;
         out.push((node, hash));
+        // A node with an odd index is a right child. With its left sibling, the last peak, it completes their parent.
         while node.index & 1 == 1 {
             let Some(left) = self.peaks.pop() else { break };
             hash = node_hash(&left, &hash);
@@ -97,17 +99,18 @@ impl<'b, C> Decode<'b, C> for Frontier {
     /// Refuses a frontier whose number of peaks does not match its size. Appending to it would give
     /// wrong roots.
     fn decode(d: &mut Decoder<'b>, ctx: &mut C) -> Result<Frontier, decode::Error> {
-        let shape = || decode::Error::message("not a frontier");
+        let malformed = || decode::Error::message("not a frontier");
+        // The encoding is a map with two entries: key 0 for the size, and key 1 for the peaks.
         if d.map()? != Some(2) || d.u8()? != 0 {
-            return Err(shape());
+            return Err(malformed());
         }
         let size = d.u64()?;
         if size > TREE_SIZE_MAX || d.u8()? != 1 {
-            return Err(shape());
+            return Err(malformed());
         }
         let peaks = Vec::<Digest>::decode(d, ctx)?;
         if usize::try_from(size.count_ones()) != Ok(peaks.len()) {
-            return Err(shape());
+            return Err(malformed());
         }
         Ok(Frontier { size, peaks })
     }
@@ -171,8 +174,8 @@ pub fn consistency_proof(
         };
         proof.push(sibling.hash(fetch)?);
     }
-    // The verifier knows the older root. If that subtree is the whole older tree, its hash is left
-    // out.
+    // If `span` is the whole older tree, its hash is the older root. The receiver of the proof already knows that root,
+    // so it is left out.
     if span.start != 0 {
         proof.push(span.hash(fetch)?);
     }

@@ -23,13 +23,13 @@ pub enum NoAnswer {
     Unavailable,
     /// A queue is full or the command is too large. Nothing happened.
     Limit,
-    /// The outcome is unknown: ask by key.
+    /// The outcome is unknown. Ask again with the same event id.
     Indeterminate,
     /// The caller's role may not do this. Nothing happened.
     Denied,
     /// The request is malformed. Nothing happened.
     Invalid,
-    /// The requested data does not exist before the deadline.
+    /// The requested data did not exist yet when the deadline passed.
     NotYet,
     /// This node's journal does not have the requested data.
     Absent,

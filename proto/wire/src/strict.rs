@@ -1,8 +1,8 @@
 //! The codec of the servers. It accepts a request only in the encoding that this build would produce.
 //!
-//! Otherwise a server could misread a request: it would ignore a field that it does not know, and of two values it
-//! would silently take the last. So a request is decoded, encoded again and compared. Unknown or repeated fields,
-//! fields out of order, explicit defaults, groups and over-long varints are all rejected.
+//! Otherwise a server could misread a request: it would ignore a field that it does not know, and if a field occurs
+//! twice, it would silently take the last value. So a request is decoded, encoded again and compared. Unknown or
+//! repeated fields, fields out of order, explicit defaults, groups and over-long varints are all rejected.
 //!
 //! Clients are not strict, because an answer may have more fields than an older client knows.
 //!

@@ -1,4 +1,4 @@
-//! Builds the request to a witness.
+//! Builds the request by which a node asks a witness to cosign a head of the journal.
 
 use redlatch_types::Digest;
 use redlatch_types::note::Note;
@@ -6,8 +6,8 @@ use redlatch_types::note::Note;
 use crate::v1::WitnessRequest;
 
 impl WitnessRequest {
-    /// Asks to cosign `head`, with the consistency proof from the tree with `old_size` leaves and `old_root` (RFC 9162
-    /// §2.1.4).
+    /// Builds the request to cosign `head`. `proof` shows that `head` extends the earlier tree, which has `old_size`
+    /// leaves and the root `old_root` (a consistency proof, RFC 9162 §2.1.4).
     pub fn new(old_size: u64, old_root: &Digest, proof: &[Digest], head: &Note) -> WitnessRequest {
         WitnessRequest {
             old_size,

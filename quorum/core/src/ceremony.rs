@@ -1,6 +1,11 @@
 //! The key ceremony: the four verifiers generate the quorum's key together, by the distributed key
 //! generation of FROST. Each gets one share, and any three can sign.
 //!
+//! A *member* is one of the four verifiers, identified by its FROST identifier from 1 to 4. In round 1, each member
+//! broadcasts commitments to its secret. In round 2, it sends each other member a secret share. `Ceremony` is the
+//! state of one member. Its methods do no I/O, but return effects (in brackets below). The *driver*, which is the
+//! verifier's process, carries them out.
+//!
 //! ```text
 //!  begin ─▶ [Persist ceremony id, Broadcast round 1]
 //!  4 × round 1 ─▶ [Tell each of the other three its round 2]
@@ -10,7 +15,7 @@
 //!
 //! The threshold is a constant and the members come from the roster. No message names them, so no
 //! message can change them. Every message names the ceremony, and is signed with the vote key that
-//! the roster pins to its sender's number. A ceremony that failed, timed out or was interrupted by
+//! the roster lists for its sender's identifier. A ceremony that failed, timed out or was interrupted by
 //! a restart is never resumed. The driver must provide confidential channels between the verifiers.
 
 mod fault;
@@ -73,8 +78,8 @@ pub struct Ceremony {
     deadline: u64,
     boot: BootRecordV1,
     stage: Stage,
-    /// The round-1 messages that have arrived, by FROST identifier of the sender. Includes the own
-    /// one.
+    /// The round-1 messages that have arrived, by FROST identifier of the sender. Includes this member's
+    /// own message.
     round1: BTreeMap<u16, Signed<CeremonyRound1V1>>,
     /// Digest and secret share of each round-2 message, by FROST identifier of the sender.
     round2: BTreeMap<u16, (Digest, Zeroizing<Vec<u8>>)>,
@@ -83,8 +88,8 @@ pub struct Ceremony {
 impl Ceremony {
     /// Begins a ceremony.
     ///
-    /// - `known` is the store's row under [`Row::ceremony_key`]. If there is one, this ceremony was
-    ///   begun before.
+    /// - `stored` is the store's row under [`Row::ceremony_key`]. If that row exists, this ceremony was
+    ///   begun before, and the call fails.
     /// - `boot` is the current boot record ([`crate::Verifier::boot_record`] with the highest share
     ///   epoch so far).
     /// - `deadline` is in milliseconds on the driver's clock.
@@ -92,12 +97,12 @@ impl Ceremony {
         terms: Terms,
         seat: OwnSeat,
         id: CeremonyId,
-        known: Option<&CeremonyRecordV1>,
+        stored: Option<&CeremonyRecordV1>,
         boot: BootRecordV1,
         deadline: u64,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<(Ceremony, Vec<CeremonyEffect>), CeremonyFault> {
-        if known.is_some() {
+        if stored.is_some() {
             return Err(CeremonyFault::BegunBefore);
         }
         if id.roster_epoch != terms.roster().roster_epoch || id.quorum_key_epoch != terms.next_key_epoch() {
@@ -156,6 +161,7 @@ impl Ceremony {
         if expected != Some(&message.verifier_id) {
             return Err(CeremonyFault::NotAuthorised);
         }
+        // A repeat of the same message is harmless. A second, different message ends the ceremony.
         if let Some(earlier) = self.round1.get(&member) {
             return if earlier.digest() == signed.digest() {
                 Ok(Vec::new())
@@ -227,7 +233,7 @@ impl Ceremony {
         Err(self.fail(CeremonyFault::TimedOut))
     }
 
-    /// Verifies the signature of a message.
+    /// Verifies the signature of a message, and decodes it. Refuses every message once the ceremony has failed.
     fn open<T: Record>(&self, envelope: &Envelope) -> Result<Signed<T>, CeremonyFault> {
         if matches!(self.stage, Stage::Failed) {
             return Err(CeremonyFault::Over);
@@ -238,7 +244,7 @@ impl Ceremony {
         envelope.open().map_err(|_| CeremonyFault::NotAuthorised)
     }
 
-    /// The FROST identifier of the signer. It must be the one that the message claims.
+    /// The FROST identifier of the signer. Fails unless it equals `claimed`, the identifier in the message.
     fn member<T>(&self, signed: &Signed<T>, claimed: u16) -> Result<u16, CeremonyFault> {
         self.terms
             .roster()
@@ -255,8 +261,8 @@ impl Ceremony {
         fault
     }
 
-    /// Digest of the four round-1 messages. Members compare it, so that one cannot send different
-    /// messages to different members.
+    /// Digest of the four round-1 messages. The members compare this digest in round 2. So they notice if a
+    /// member has sent different round-1 messages to different members.
     fn round1_digest(&self) -> Digest {
         let lines: Vec<(u16, Digest)> =
             self.round1.iter().map(|(member, message)| (*member, message.digest())).collect();
@@ -278,11 +284,13 @@ impl Ceremony {
         Ok(packages)
     }
 
+    /// Computes and signs a round-2 message for each of the other three members.
     fn begin_round2(&mut self) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let others = match self.other_packages() {
             Ok(others) => others,
             Err(fault) => return Err(self.fail(fault)),
         };
+        // The stage stays `Failed` unless `part2` succeeds.
         let Stage::Round1(secret) = std::mem::replace(&mut self.stage, Stage::Failed) else {
             return Err(CeremonyFault::Over);
         };
@@ -360,14 +368,14 @@ impl Ceremony {
     }
 
     /// Digest over all round-1 messages, the group key, the organism and the epochs. All four
-    /// members must confirm the same one.
+    /// members must confirm the same digest.
     fn transcript_digest(&self, public: &PublicKeyPackageV1) -> Digest {
         let parts = (self.terms.scope(), self.round1_digest(), public.digest());
         Digest::of_parts(&[b"redlatch/v1/ceremony-transcript\0", &parts.to_canonical()])
     }
 }
 
-/// Names the member that caused an error of the FROST library, if there is one.
+/// Converts an error of the FROST library: `BadPackage` if the library blames a member, and otherwise `BadResult`.
 fn blame(error: frost_ed25519::Error) -> CeremonyFault {
     error.culprits().into_iter().find_map(group::number).map_or(CeremonyFault::BadResult, CeremonyFault::BadPackage)
 }
@@ -384,8 +392,8 @@ fn round1_message(seat: &OwnSeat, ceremony: CeremonyId, package: &dkg::round1::P
     })
 }
 
-/// Decodes a round-1 message. `None` unless it has exactly [`THRESHOLD`] valid points and a valid
-/// proof.
+/// Decodes a round-1 message. `None` unless it has exactly [`THRESHOLD`] valid points and a well-formed
+/// proof. The FROST library verifies the proof later, when round 2 begins.
 fn round1_package(message: &CeremonyRound1V1) -> Option<dkg::round1::Package> {
     if message.commitment.len() != usize::from(THRESHOLD) {
         return None;

@@ -14,8 +14,15 @@
 //! The coordinator needs no trust, because verifiers and journal check everything that it sends. So
 //! it stores nothing. A new coordinator asks all four verifiers again and continues with the sheet
 //! that they have opened. Three answers are enough at every step, so one verifier may be lost at
-//! any time. For the fourth answer the coordinator waits as long again as the others took, and at
-//! least [`Deadlines::last_answer_wait_ms`]. The driver sends the messages and supplies the time.
+//! any time. After three answers, the coordinator waits for the fourth as long as the three took, but at
+//! least [`Deadlines::last_answer_wait_ms`].
+//!
+//! The first request to a verifier is called the *packet*. The verifier answers with its seal, and with *commitments*:
+//! the public halves of the nonces with which it will later sign. Each new set of commitments is a numbered *issue*. A
+//! packet with a higher *term* asks for a new issue. A seal is *disputed* if two verifiers have sent it.
+//!
+//! This code does no I/O. Its methods return steps, and the *driver* on the leading node sends the messages and
+//! supplies the time.
 
 mod opening;
 mod sheet;
@@ -49,12 +56,12 @@ pub struct Coordinator {
     answers: BTreeMap<VerifierId, SealedAnswerV1>,
     /// Verifiers that sent no seal, because they refused or could not be reached.
     refused: BTreeMap<VerifierId, Refusal>,
-    /// The sheet that each verifier claims to have opened. The first claim counts.
+    /// The sheet that each verifier claims to have opened. Only a verifier's first claim is kept.
     claimed_sheets: BTreeMap<VerifierId, SealSheetV1>,
     /// Digests of the sheets that were given up, because a voter did not open a disputed seal.
     abandoned_sheets: BTreeSet<Digest>,
-    /// The time until which the coordinator waits for the fourth seal. Set once three of them could
-    /// decide.
+    /// The time until which the coordinator waits for the fourth seal. Set once the verifiers that have sent
+    /// a seal would be enough for a decision.
     fourth_seal_deadline: Option<u64>,
     /// The current sheet and its votes.
     opening: Option<Opening>,
@@ -69,9 +76,9 @@ pub struct Coordinator {
 
 impl Coordinator {
     /// Starts a ballot: asks all four verifiers and the sentinel. Any verifier can supply `keys`,
-    /// because their digest is checked. `term` must be above the terms of all earlier coordinators
-    /// of this intent, with room for [`RENEWALS_MAX`] more. For example, use 16 times the leader's
-    /// Raft term.
+    /// because their digest is compared with the one in `terms`. `term` must be above the terms of all earlier
+    /// coordinators of this intent, with room for [`RENEWALS_MAX`] more. For example, use 16 times the leader's Raft
+    /// term.
     ///
     /// # Errors
     /// [`AnswerFault::OtherKey`] if `keys` do not belong to the key in force.
@@ -131,12 +138,12 @@ impl Coordinator {
         self.opening.iter().flat_map(Opening::votes)
     }
 
-    /// Seals that came after the sheet was fixed. They do not count, but are shown.
+    /// Seals that came after the sheet was fixed. They do not count for the decision, and are only for display.
     pub fn late(&self) -> impl Iterator<Item = &SealedVoteV1> {
         self.late.values()
     }
 
-    /// When [`Coordinator::handle_timeout`] is due next.
+    /// When [`Coordinator::handle_timeout`] is due next. `None` once the ballot has ended.
     pub fn next_timeout(&self) -> Option<u64> {
         if self.over {
             return None;
@@ -165,8 +172,9 @@ impl Coordinator {
         let (member, commitments) = self.check_sealed(from, &answer)?;
         let has_commitments = commitments.is_some();
         let sealed = answer.sealed.clone();
-        let listed = self.sheet().and_then(|it| it.seal_of(from));
-        let is_disputed = listed != Some(&sealed.seal) && self.rival(from, &sealed.seal).is_some();
+        let seal_on_sheet = self.sheet().and_then(|it| it.seal_of(from));
+        // The answer is disputed if another verifier has sent the same seal, unless the sheet lists it for this sender.
+        let is_disputed = seal_on_sheet != Some(&sealed.seal) && self.rival(from, &sealed.seal).is_some();
         if self.over && is_disputed {
             return Err(AnswerFault::CopiedSeal);
         }
@@ -179,7 +187,8 @@ impl Coordinator {
             self.claimed_sheets.entry(from.clone()).or_insert_with(|| opened.clone());
         }
         let issue = |it: &Signed<SigningCommitmentsV1>| it.record().issue;
-        // `None` is below every issue: the first commitments are newer, and missing ones never are.
+        // `None` sorts below every issue number. So a verifier's first commitments are always newer, and an answer
+        // without commitments is never newer.
         let is_newer = commitments.as_ref().map(issue) > self.issues.get(&member).map(issue);
         // Ignore an older answer that arrives after a newer one.
         if is_newer || !self.answers.contains_key(from) {
@@ -223,6 +232,7 @@ impl Coordinator {
                 self.proceed(now)
             }
             Request::Sheet(asked) => self.record_unopened(from, asked, Some(refusal), now),
+            // The refusal belongs to a packet of an earlier term.
             Request::Packet(_) => Vec::new(),
         }
     }
@@ -245,7 +255,8 @@ impl Coordinator {
         if signed.record().verdict != Verdict::Green {
             return Ok(self.abstain(Abstention::SentinelRequired));
         }
-        // The coordinator has no state time, so verifiers and journal check the expiry.
+        // The coordinator does not know the current state time, so it passes the time of the freeze. The verifiers and
+        // the journal check whether the GREEN has expired since then.
         let frozen_at = self.frozen.state_time();
         decision::check_green(&self.terms, self.ballot_intent(), frozen_at, &signed)
             .map_err(|_| AnswerFault::NotAVerdict)?;
@@ -269,8 +280,9 @@ impl Coordinator {
         self.proceed(now)
     }
 
-    /// Counts the opened votes. If they decide, asks for signatures. If they cannot, ends the
-    /// ballot.
+    /// Takes the ballot as far as the answers allow. If the listed voter has not opened a disputed seal, changes to a
+    /// sheet that lists the seal's other sender. Otherwise counts the opened votes, and asks for signatures if they
+    /// are enough. Ends the ballot if they are not enough and the wait for more votes is over.
     fn proceed(&mut self, now: u64) -> Vec<Step> {
         if let Some(sheet) = self.sheet_for_rival(now) {
             return self.begin_opening(sheet, now);
@@ -282,8 +294,8 @@ impl Coordinator {
         }
     }
 
-    /// Until when to wait for the last answer. The others took from `since` until `now`, so it gets
-    /// as long again, and at least [`Deadlines::last_answer_wait_ms`].
+    /// The deadline for the last verifier's answer. The other verifiers took from `since` until `now`. The last
+    /// verifier gets the same time once more, but at least [`Deadlines::last_answer_wait_ms`].
     fn last_answer_deadline(&self, since: u64, now: u64) -> u64 {
         let took = now.saturating_sub(since);
         now.saturating_add(took.max(self.deadlines.last_answer_wait_ms))
@@ -298,16 +310,17 @@ impl Coordinator {
         self.terms.roster().verifier(verifier).map(|v| v.identifier)
     }
 
+    /// Ends the ballot without a decision.
     fn abstain(&mut self, why: Abstention) -> Vec<Step> {
         self.over = true;
         vec![Step::Abstain(why)]
     }
 
     fn why_undecided(&self) -> Abstention {
-        let counted = self.opening.as_ref().is_some_and(Opening::is_counted);
+        let has_enough_votes = self.opening.as_ref().is_some_and(Opening::is_counted);
         if self.refused.values().any(|r| *r == Refusal::StaleRoster) {
             Abstention::StaleRoster
-        } else if counted && self.green.is_none() {
+        } else if has_enough_votes && self.green.is_none() {
             Abstention::SentinelRequired
         } else {
             Abstention::InsufficientQuorum

@@ -1,9 +1,9 @@
 //! Builds the record of a quorum's decision. Coordinator, verifiers and journal build the same
 //! bytes.
 //!
-//! A coordinator sends the votes, the sheet and the sentinel's GREEN, but never the record itself.
-//! Each verifier checks these inputs, builds the record from them, and signs only that. So no
-//! coordinator can have another record signed. The journal has its own code for this rule and
+//! A coordinator sends the votes, the sheet (the list of sealed votes that count) and the sentinel's GREEN, but never
+//! the record itself. Each verifier checks these inputs, builds the record from them, and signs only that. So a
+//! coordinator cannot make the verifiers sign a different record. The journal has its own code for this rule and
 //! compares the bytes.
 
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
@@ -37,7 +37,7 @@ pub struct NoGreen;
 /// and not expired at `now` (state time in milliseconds).
 ///
 /// A verifier's state time may lag behind the journal's. So this check accepts a GREEN that was
-/// issued after `now`. The journal refuses one that was issued in its future.
+/// issued after `now`. The journal itself refuses a GREEN that was issued after its own state time.
 ///
 /// # Errors
 /// [`NoGreen`] for anything else, WITHHELD included.

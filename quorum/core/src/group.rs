@@ -1,7 +1,10 @@
 //! Converts between the bytes of records and the values of the FROST library.
 //!
-//! Callers must check signatures and epochs of a record first. Then only a verifier of the roster
-//! can supply bytes for the arithmetic here.
+//! A *member* is one of the four verifiers, numbered 1 to 4. The *group key* is the public key that they share. Each
+//! member also has a *public share* (in FROST, a verifying share), against which its signature shares are checked.
+//!
+//! Callers must check the signatures and epochs of a record first. This ensures that the curve arithmetic here gets
+//! only bytes from a verifier of the roster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -43,16 +46,16 @@ pub(crate) fn group_key(key: &VerifyingKey) -> Result<PublicKey, NotOfTheGroup> 
 }
 
 thread_local! {
-    /// The package that this thread has decoded last. The check of each point takes as long as a signature check, and all
-    /// ballots have the same package.
+    /// A cache of the public key package that this thread has decoded last. Decoding checks each point, which takes as
+    /// long as a signature check, and all ballots use the same package.
     static DECODED: RefCell<Option<(PublicKeyPackageV1, PublicKeyPackage)>> = const { RefCell::new(None) };
 }
 
-/// The public key package of a record. It must have exactly the four members. The threshold is
-/// three.
+/// Decodes a record into the library's public key package, with a threshold of three. The record must list exactly the
+/// four members.
 pub(crate) fn public_key_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
     DECODED.with_borrow_mut(|last| match last {
-        Some((known, package)) if known == record => Ok(package.clone()),
+        Some((cached_record, package)) if cached_record == record => Ok(package.clone()),
         _ => {
             let package = decode_package(record)?;
             *last = Some((record.clone(), package.clone()));
@@ -94,8 +97,8 @@ pub(crate) fn points(record: &PublicKeyPackageV1) -> Result<BTreeMap<u16, Edward
     record.verifying_shares.iter().map(point).collect()
 }
 
-/// The group key that follows from three public shares, by Lagrange interpolation at 0 (RFC 9591
-/// §4.2).
+/// Computes the group key from the public shares of all members except `left_out`, by Lagrange interpolation at 0 (RFC
+/// 9591 §4.2).
 pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoint>) -> PublicKey {
     let three = || shares.iter().filter(|(member, _)| **member != left_out);
     let sum: EdwardsPoint = three()
@@ -114,9 +117,11 @@ pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoin
     PublicKey(sum.compress().0)
 }
 
-/// The library's signing package. The caller must have built the message itself.
+/// Builds the library's signing package from the commitments of three members. The caller must have built `message`
+/// itself.
 ///
-/// A signer passes its `own` commitment with the points that it has encoded. These bytes are not decoded again.
+/// A signer passes its own commitment in `own`, both encoded and as points, so that this commitment need not be decoded
+/// again. The coordinator passes `None`.
 pub(crate) fn signing_package(
     commitments: &[(u16, &NonceCommitmentV1)],
     own: Option<(&NonceCommitmentV1, SigningCommitments)>,

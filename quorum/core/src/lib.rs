@@ -20,17 +20,17 @@
 //! ```
 //!
 //! - [`verifier`]: the state of one verifier. Its methods return ordered [`VerifierEffect`]s, and a
-//!   write comes before the message that needs it. The driver carries them out one by one. If one
-//!   fails, it stops the process.
+//!   write comes before the message that needs it. The *driver*, which is the code that does the I/O,
+//!   carries the effects out one by one. If an effect fails, the driver stops the process.
 //! - [`coordinator`]: the rules of the party that carries messages between four verifiers, the
 //!   sentinel and the journal. It needs no trust, because every receiver checks what it sends.
 //! - [`ceremony`]: the generation of the key by the four verifiers. Three of them can sign.
 //! - [`tally`], [`decision`]: pure functions that count votes and build the decision.
-//! - [`missing`]: what approvals lack, and which verifiers may be down, for people.
+//! - [`missing`]: tells people how many approvals a decision still needs, and which verifiers may be down.
 //! - [`witness`]: when a witness cosigns a head of the journal, and when it has seen two histories.
 //!
 //! A verifier builds the message that it signs from its own stored vote, and never signs bytes from
-//! the wire. A nonce has no `Clone`, and signing consumes it. So no nonce can sign twice.
+//! the wire. The nonce type has no `Clone`, and signing consumes it. So no nonce can sign twice.
 //!
 //! This crate does not do I/O, has no clock and draws no randomness of its own. It does not
 //! evaluate candidates, does not verify receipts, and does not know who is connected.

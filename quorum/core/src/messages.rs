@@ -3,6 +3,9 @@
 //! They are canonical CBOR like every record. A verifier signs its messages with its vote key. So
 //! the coordinator that carries them cannot change them, and a wrong one is evidence against its
 //! sender. The signature of the quorum is a FROST signature (RFC 9591) by three of the four.
+//!
+//! A *member* is one of the four verifiers, and a *subset* is a group of three members. A *commitment* is the public
+//! half of a nonce. `lib.rs` shows the order of the messages, and explains seal and sheet.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{SealSheetV1, SealedVoteV1};
@@ -22,8 +25,8 @@ pub struct BallotPacketV1 {
     /// The coordinator's term. A higher term asks for fresh commitments.
     #[n(1)]
     pub term: u64,
-    /// A fresh value that is mixed into the nonces. So two copies of one virtual machine draw
-    /// different nonces. It can be the root of the latest journal head.
+    /// A fresh value, such as the root of the latest journal head. The verifier mixes it into its nonces, so that two
+    /// copies of one virtual machine generate different nonces.
     #[n(2)]
     pub fresh: Digest,
 }
@@ -59,7 +62,7 @@ pub struct SigningCommitmentsV1 {
     /// Epoch of the quorum key.
     #[n(3)]
     pub quorum_key_epoch: KeyEpoch,
-    /// The verifier's boot that holds the nonces.
+    /// Number of the verifier's boot that has generated the nonces. They are lost when that boot ends.
     #[n(4)]
     pub boot_generation: u64,
     /// How many times the verifier has sent commitments for this intent, from 1 to
@@ -85,7 +88,8 @@ pub struct SealedAnswerV1 {
     /// Its sealed vote.
     #[n(0)]
     pub sealed: SealedVoteV1,
-    /// Signed [`SigningCommitmentsV1`]. `None` if the verifier issues no more for this intent.
+    /// Signed [`SigningCommitmentsV1`]. `None` if the verifier has no usable nonces for this intent, and has not
+    /// generated new ones.
     #[n(1)]
     pub commitments: Option<Envelope>,
     /// The seal sheet for which the verifier has revealed its vote. A new coordinator adopts it.
@@ -119,7 +123,7 @@ pub struct SigningPackageV1 {
 }
 
 impl SigningPackageV1 {
-    /// The digest of the whole package. A nonce is used for one digest only.
+    /// The digest of the whole package. A nonce signs at most one package, which this digest identifies.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
@@ -206,7 +210,7 @@ pub struct CeremonyRound1V1 {
     /// The sender's FROST identifier. The roster pins it to the sender.
     #[n(2)]
     pub identifier: u16,
-    /// Commitments to the three coefficients, 32 bytes each.
+    /// Commitments to the three coefficients of the sender's secret polynomial, 32 bytes each.
     #[n(3)]
     pub commitment: Vec<Bytes>,
     /// Proof of possession of the first coefficient, 64 bytes.

@@ -1,7 +1,8 @@
-//! What approvals lack for a decision, and which verifiers may be down.
+//! Computes how many approvals and failure domains a decision still needs, and which verifiers may be down without
+//! blocking decisions.
 //!
-//! A decision needs a number of approvals, from a number of failure domains. A failure domain is a
-//! name for what can fail together, for example a data centre.
+//! A decision needs a number of approvals, from a number of failure domains. These two numbers are the *floors*. A
+//! failure domain is a name for what can fail together, for example a data centre.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,7 +12,7 @@ use redlatch_types::{FailureDomain, VerifierId};
 
 use crate::tally::Floors;
 
-/// What approvals lack for a decision.
+/// How far a set of approvals is from a decision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MissingApprovals {
     /// Number of missing approvals.
@@ -21,7 +22,7 @@ pub struct MissingApprovals {
 }
 
 impl MissingApprovals {
-    /// What the approvals of these verifiers lack. Each verifier counts once.
+    /// Computes what is still missing if these verifiers approve. A verifier that is listed twice counts once.
     pub fn of<'a>(
         floors: Floors,
         approving: impl IntoIterator<Item = (&'a VerifierId, &'a FailureDomain)>,
@@ -39,7 +40,7 @@ impl MissingApprovals {
     }
 }
 
-/// The verifiers that may be down.
+/// Which verifiers may be down while the others can still decide.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tolerance {
     /// Any one of these may be down.
@@ -53,21 +54,21 @@ pub struct Tolerance {
 impl Tolerance {
     /// The tolerance of these verifiers under these floors.
     pub fn of(verifiers: &[RosterVerifier], floors: Floors) -> Tolerance {
-        let without = |absent: Option<&VerifierId>| {
+        let missing_without = |absent: Option<&VerifierId>| {
             let present = verifiers.iter().filter(|it| Some(&it.verifier_id) != absent);
             MissingApprovals::of(floors, present.map(|it| (&it.verifier_id, &it.failure_domain)))
         };
         let names = verifiers.iter().map(|it| it.verifier_id.clone());
-        let (spare, needed) = names.partition(|it| without(Some(it)).is_none());
-        Tolerance { spare, needed, missing: without(None) }
+        let (spare, needed) = names.partition(|it| missing_without(Some(it)).is_none());
+        Tolerance { spare, needed, missing: missing_without(None) }
     }
 }
 
 impl fmt::Display for Tolerance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |them: &[VerifierId], word: &str| {
-            let names: Vec<&str> = them.iter().map(VerifierId::as_str).collect();
-            names.join(word)
+        let names = |verifiers: &[VerifierId], separator: &str| {
+            let names: Vec<&str> = verifiers.iter().map(VerifierId::as_str).collect();
+            names.join(separator)
         };
         if !self.missing.is_none() {
             write!(f, "nothing can be decided: the verifiers lack {}", self.missing)

@@ -23,7 +23,7 @@ pub(crate) struct Nonce {
 }
 
 impl Nonce {
-    /// Draws a pair for `subset`, the group of three signers. `context` is mixed into every drawn
+    /// Generates a nonce pair for `subset`, the group of three signers. `context` is mixed into every random
     /// byte.
     pub(crate) fn draw(
         share: &KeyShare,
@@ -51,7 +51,7 @@ impl Nonce {
         SigningCommitments::from(&self.secret)
     }
 
-    /// Makes the only signature share of this nonce.
+    /// Makes a signature share. This consumes the nonce, so it cannot sign again.
     pub(crate) fn sign(self, share: &KeyShare, package: &SigningPackage) -> Result<Bytes, NotOfTheGroup> {
         let share = sign(package, &self.secret, share.package())?;
         Ok(Bytes(share.serialize()))
@@ -63,7 +63,7 @@ impl Nonce {
 struct Hedged<'a, R> {
     inner: &'a mut R,
     context: Digest,
-    /// Number of blocks drawn so far.
+    /// Number of 32-byte blocks that were generated so far.
     drawn: u64,
 }
 

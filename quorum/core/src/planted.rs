@@ -16,7 +16,7 @@ redlatch_types::planted_bugs! {
         OldHistoryWitnessed,
         /// A witness enters a new history although lost leaves may have used its numbers.
         LostLeavesIgnored,
-        /// A new witness cosigns a first head that does not extend the kept head of the root's act.
+        /// A new witness cosigns a first head that does not extend the head that the root's act of replacement keeps.
         KeptHeadIgnored,
     }
 }

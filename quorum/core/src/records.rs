@@ -1,8 +1,8 @@
 //! The records that a verifier stores, and the effects that store them.
 //!
-//! The driver carries out effects one by one. A [`VerifierEffect::Persist`] must be durable before
-//! the next effect begins, and before the next call about the same intent. Records are canonical
-//! CBOR and are always replaced as a whole.
+//! The *driver*, which is the code that does the verifier's I/O, carries out effects one by one. A
+//! [`VerifierEffect::Persist`] must be durable before the next effect begins, and before the next call about the same
+//! intent. Records are canonical CBOR and are always replaced as a whole.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::SealSheetV1;
@@ -30,12 +30,12 @@ pub struct BootRecordV1 {
     pub key_epoch: KeyEpoch,
 }
 
-/// Commitments to nonces that the verifier has sent to a coordinator. The nonces themselves are in
-/// memory only, so they are lost after the boot that is named here.
+/// One *issue*: a set of commitments to nonces, which the verifier has sent to a coordinator. The nonces themselves are
+/// in memory only, so they are lost when the boot `boot_generation` ends.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct IssueV1 {
-    /// The boot that drew the nonces.
+    /// Number of the boot that generated the nonces.
     #[n(0)]
     pub boot_generation: u64,
     /// The coordinator's term.
@@ -46,7 +46,7 @@ pub struct IssueV1 {
     pub commitments: Envelope,
 }
 
-/// A signature share that the verifier has sent. It is the only answer to its package.
+/// A signature share that the verifier has sent. If the same package arrives again, the verifier repeats this share.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleasedV1 {
@@ -77,11 +77,11 @@ pub struct BallotRecordV1 {
     /// All issues of commitments, in ascending order.
     #[n(4)]
     pub issues: Vec<IssueV1>,
-    /// The seal sheet for which the verifier has revealed its vote. It opens no other.
+    /// The seal sheet for which the verifier has revealed its vote. The verifier opens no other sheet for this intent.
     #[n(5)]
     pub opened_sheet: Option<SealSheetV1>,
-    /// The signature shares that earlier builds stored. This build stores none, because no nonce
-    /// survives a restart.
+    /// The signature shares that earlier builds stored. This build stores no shares: a restart loses all
+    /// nonces, so no stored record is needed to keep a nonce from signing twice.
     #[n(6)]
     pub released: Vec<ReleasedV1>,
 }
@@ -96,7 +96,7 @@ pub struct CeremonyRecordV1 {
     pub ceremony: CeremonyId,
 }
 
-/// A key share and its key in the store.
+/// A key share, with the epoch and group key under which it is stored.
 pub struct ShareRow {
     /// Epoch of the key.
     pub quorum_key_epoch: KeyEpoch,
@@ -119,11 +119,11 @@ pub enum Row {
 }
 
 impl Row {
-    /// First byte of the keys of ballots.
+    /// First byte of the store key of each ballot.
     pub const BALLOTS: u8 = b'v';
-    /// First byte of the keys of ceremonies.
+    /// First byte of the store key of each ceremony.
     pub const CEREMONIES: u8 = b'c';
-    /// First byte of the keys of shares.
+    /// First byte of the store key of each share.
     pub const SHARES: u8 = b's';
 
     /// Key of the boot counter.

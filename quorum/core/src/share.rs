@@ -4,7 +4,10 @@
 //!  magic ‖ suite ‖ organism ‖ group key hash ‖ epochs ‖ id ‖ group key ‖ transcript ‖ public shares ‖ share ‖ sum
 //! ```
 //!
-//! A ceremony creates a [`InactiveShare`]. It cannot sign, because the journal may not have activated
+//! A *member* is one of the four verifiers. Each has a secret share and a matching public share. The *group key* is the
+//! quorum's public key. Above, `suite` is the FROST ciphersuite, `id` the member's number, and `sum` a checksum.
+//!
+//! A ceremony creates an [`InactiveShare`]. It cannot sign, because the journal may not have activated
 //! its key yet. Only [`InactiveShare::activate`], which needs the journaled key, makes a
 //! [`KeyShare`], which can sign. The store encrypts the bytes, this file does not.
 //!
@@ -24,7 +27,9 @@ use crate::terms::{OwnSeat, QuorumKey, Terms};
 
 const MAGIC: &[u8; 8] = b"RLQSHARE";
 const SUITE: &[u8; 23] = b"FROST-ED25519-SHA512-v1";
+/// Magic, suite, organism, hash of the group key, key epoch, roster epoch and identifier.
 const HEADER_LEN: usize = 8 + 23 + 32 + 32 + 8 + 8 + 2;
+/// Header, group key, transcript digest, four public shares, secret share and checksum.
 const LEN: usize = HEADER_LEN + 32 + 32 + 4 * 32 + 32 + 32;
 
 /// Why bytes are not the expected share.
@@ -54,8 +59,8 @@ pub enum ShareError {
     /// The vote key cannot sign the confirmation.
     #[error("the token with the vote key has failed")]
     CannotSign,
-    /// The three members other than this one could not sign for the group, so the key would depend
-    /// on this member.
+    /// Without the member with this number, the other three could not sign for the group. The key would depend on that
+    /// one member.
     #[error("without verifier {0}, the other three could not sign with this key")]
     Subset(u16),
 }
@@ -221,7 +226,7 @@ impl InactiveShare {
         })
     }
 
-    /// Opens the share for signing. `key` must come from the journal.
+    /// Returns the share in the form that can sign, if it belongs to `key`. `key` must be the journal's key in force.
     ///
     /// # Errors
     /// [`ShareError::StaleEpoch`] or [`ShareError::OtherGroup`] if another key is in force. The

@@ -17,13 +17,13 @@ use crate::terms::Terms;
 
 /// Number of verifiers that share the quorum's key.
 pub const MEMBERS: u16 = 4;
-/// Number of members that sign together. No request can change these two numbers.
+/// Number of members that sign together. It is a constant, like `MEMBERS`, so that no request can change it.
 pub const THRESHOLD: u16 = 3;
-/// Fewest lines of a seal sheet.
+/// The minimum number of lines of a seal sheet. Each line is one voter with its seal.
 pub const SHEET_LINES_MIN: usize = 3;
 
-/// The required number of approvals and failure domains: the constitution's terms, but never below
-/// the kernel's floors.
+/// The required number of approvals and failure domains: the constitution's numbers, but never less than the kernel's
+/// minimums.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Floors {
     /// Required approvals.
@@ -42,7 +42,7 @@ impl Floors {
     }
 }
 
-/// Three of the four verifiers, which sign together. The value is the number of the fourth.
+/// Three of the four verifiers, which sign together. The value is the identifier of the verifier that is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Subset(#[n(0)] u16);
@@ -56,8 +56,8 @@ impl Subset {
         Subset::ALL.into_iter().find(|s| s.0 == identifier)
     }
 
-    /// The members' identifiers, in ascending order. A decoded value may leave nobody out, and then
-    /// has four members. So every user must check that there are three.
+    /// The members' identifiers, in ascending order. A subset from the wire may contain a number outside 1 to 4.
+    /// It then leaves no verifier out, and has four members. So every caller must check that there are three.
     pub fn members(self) -> Vec<u16> {
         (1..=MEMBERS).filter(|i| *i != self.0).collect()
     }
@@ -104,8 +104,8 @@ pub fn is_excluded(intent: &SovereignActionIntentV1, verifier: &VerifierId) -> b
     intent.involves(&SubjectId(verifier.0.clone()))
 }
 
-/// Checks a sheet alone: right intent, sorted set, at least three enrolled voters, and distinct
-/// seals. A repeated seal is a copy of another verifier's vote.
+/// Checks a sheet without its votes. It must be for this intent, be a sorted set, and list at least three voters, all
+/// in the roster. Its seals must be distinct, because a repeated seal is a copy of another verifier's vote.
 pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> Result<(), TallyFault> {
     let seals: BTreeSet<_> = sheet.seals.iter().map(|l| &l.seal).collect();
     let is_valid = sheet.intent_digest == intent
@@ -120,8 +120,8 @@ pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> 
 }
 
 /// Counts the opened votes of the sheet. Each must be signed with its voter's enrolled key, and
-/// each must have a different voter. Returns them in ascending order of voter. The decision names
-/// the seals that stayed unopened.
+/// each must have a different voter. Returns them in ascending order of voter. `votes` need not cover the
+/// whole sheet, because the decision lists the seals that stayed unopened.
 ///
 /// # Errors
 /// [`TallyFault`] with the first fault. No vote counts then.
@@ -146,7 +146,7 @@ pub fn count(
     Ok(counted)
 }
 
-/// Counts one opened vote of the sheet.
+/// Checks one opened vote against the sheet, the roster and the intent. Returns the vote as the decision lists it.
 pub fn count_one(
     terms: &Terms,
     intent: &SovereignActionIntentV1,
@@ -184,8 +184,8 @@ pub fn count_one(
 pub fn check_floors(floors: Floors, counted: &[CountedVote]) -> Result<(), TallyFault> {
     let approvals = approving(counted).map(|v| (&v.verifier_id, &v.failure_domain));
     match MissingApprovals::of(floors, approvals) {
-        lack if lack.approvals > 0 => Err(TallyFault::InsufficientQuorum),
-        lack if lack.domains > 0 => Err(TallyFault::InsufficientIndependence),
+        missing if missing.approvals > 0 => Err(TallyFault::InsufficientQuorum),
+        missing if missing.domains > 0 => Err(TallyFault::InsufficientIndependence),
         _ => Ok(()),
     }
 }
@@ -195,7 +195,7 @@ fn approving(counted: &[CountedVote]) -> impl Iterator<Item = &CountedVote> {
 }
 
 /// The subsets that may sign: three approvers from three failure domains, or from fewer if the
-/// floors allow it. [`check_floors`] checks all counted votes together.
+/// floors allow it. This judges only the signers. [`check_floors`] checks whether all counted votes together decide.
 pub fn signing_subsets(terms: &Terms, counted: &[CountedVote]) -> Vec<Subset> {
     Subset::ALL.into_iter().filter(|s| may_sign(terms, counted, *s)).collect()
 }

@@ -1,4 +1,5 @@
-//! The inputs of a ballot: the rules in force, the verifier's own seat, and the frozen intent.
+//! The inputs of a ballot: the rules in force (the *terms*), the verifier's own seat, and the frozen intent. *Frozen*
+//! means here that the journal has stored the intent, so that it cannot change.
 //!
 //! They come from the journal: from its first record (the genesis), or from leaves with a receipt
 //! that proves them. The caller must have verified genesis and receipts.
@@ -28,7 +29,8 @@ pub struct QuorumKey {
 }
 
 impl QuorumKey {
-    /// The key that these confirmations activated. The caller must have read them from the journal.
+    /// The key that this confirmation names. The caller must have read the confirmation from the key's activation in
+    /// the journal.
     pub fn of(confirmation: &KeyConfirmationV1) -> QuorumKey {
         QuorumKey {
             epoch: confirmation.quorum_key_epoch,
@@ -77,24 +79,24 @@ impl Terms {
         Terms::in_force(&InForceV1::of_genesis(genesis))
     }
 
-    /// The terms in force, as far as they are proven: roster, kernel, constitution and key.
-    pub fn in_force(known: &InForceV1) -> Result<Terms, BadTerms> {
-        check_verifiers(&known.roster)?;
-        let independence = known.constitution.independence_spec.clone();
-        let key = known.quorum_key.as_ref();
+    /// Builds the terms from the latest proven roster, kernel, constitution and key.
+    pub fn in_force(proven: &InForceV1) -> Result<Terms, BadTerms> {
+        check_verifiers(&proven.roster)?;
+        let independence = proven.constitution.independence_spec.clone();
+        let key = proven.quorum_key.as_ref();
         Ok(Terms {
-            scope: known.scope,
-            roster: known.roster.clone(),
-            floors: Floors::of(&known.kernel, &independence),
+            scope: proven.scope,
+            roster: proven.roster.clone(),
+            floors: Floors::of(&proven.kernel, &independence),
             independence,
-            constitution_digest: known.constitution.digest(),
-            quorum_signature_required: known.constitution.quorum_signature_required,
+            constitution_digest: proven.constitution.digest(),
+            quorum_signature_required: proven.constitution.quorum_signature_required,
             quorum_key: key.map(|key| QuorumKey {
                 epoch: key.epoch,
                 group_key: key.group_key,
                 public_key_package_digest: key.public_key_package_digest,
             }),
-            last_key_epoch: known.last_key_epoch,
+            last_key_epoch: proven.last_key_epoch,
         })
     }
 
@@ -201,15 +203,14 @@ pub struct OwnSeat {
 }
 
 impl OwnSeat {
-    /// The seat with this vote key. `None` if the roster has none.
+    /// The seat with this vote key. `None` if no verifier in the roster has that key.
     pub fn find(terms: &Terms, key: SigningKey) -> Option<OwnSeat> {
         let found = terms.roster().verifier_by_vote_key(&key.public_key())?;
         Some(OwnSeat { verifier_id: found.verifier_id.clone(), identifier: found.identifier, key })
     }
 }
 
-/// The content of a verified freeze receipt: the intent's bytes are durable since this
-/// state time.
+/// What a verified receipt of a freeze proves: the journal has stored the intent with this digest at this state time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FreezeProof {
     intent_digest: IntentDigest,
@@ -218,8 +219,8 @@ pub struct FreezeProof {
 }
 
 impl FreezeProof {
-    /// Reads the leaf of a receipt. The caller must have verified the receipt under the node group
-    /// of the trust policy, for this organism's origin.
+    /// Reads the leaf of a receipt. The caller must have verified that the receipt is for this organism's journal, and
+    /// has the signatures of nodes that the trust policy requires.
     ///
     /// # Errors
     /// [`NotAFreeze`] if the leaf is not a canonical `Frozen` event.

@@ -7,12 +7,14 @@
 //! ```
 //!
 //! The seal is the digest of the signed vote. The vote stays hidden until all seals are fixed in a
-//! sheet. The commitments belong to the nonces of the later signature (FROST, RFC 9591).
+//! sheet. The commitments are the public halves of the nonces for the later signature (FROST, RFC 9591). To *issue*
+//! commitments means to generate new nonces for them. A coordinator asks for that with a higher *term*. The methods do
+//! no I/O, but return effects (in brackets above), which the caller carries out in order.
 //!
 //! A verifier votes once per intent, opens one sheet per intent, and signs one package per nonce.
 //! The vote is durable before its seal is sent, and the sheet before the vote is opened. Nonces are
-//! in memory only. A restart loses them, so the verifier cannot use a nonce again, and it does not
-//! write its signature shares. The caller evaluates the intent and verifies receipts.
+//! in memory only. A restart loses them, so the verifier cannot use a nonce again, and need not
+//! store its signature shares. The caller evaluates the intent and verifies receipts.
 
 mod answer;
 mod sign;
@@ -55,7 +57,7 @@ struct Session {
     nonces: BTreeMap<Subset, Nonce>,
     /// The signature shares that were sent since the ballot came into memory.
     released: Vec<ReleasedV1>,
-    /// Number of the last request about this ballot.
+    /// The value of `Verifier::requests` at the last request about this ballot.
     last_request: u64,
 }
 
@@ -69,7 +71,7 @@ pub struct Verifier {
     state_time: u64,
     autonomy_epoch: AutonomyEpoch,
     sessions: BTreeMap<IntentDigest, Session>,
-    /// Counts requests. The ballot with the oldest request leaves memory first.
+    /// Counts requests, to find the least recently used ballot. That ballot is evicted from memory first.
     requests: u64,
     /// Counts the signature shares of this boot.
     shares_released: u64,
@@ -89,7 +91,7 @@ impl Verifier {
     }
 
     /// Checks that this verifier may advise persons on the intent: persons decide it, it is still in
-    /// force, and this verifier has no part in it. On any other intent, advice could reveal a vote.
+    /// force, and this verifier has no part in it. On an intent that the quorum decides, advice would reveal a vote.
     pub fn check_advisable(&mut self, frozen: &FrozenIntent) -> Result<(), Refused> {
         let intent = frozen.intent();
         if intent.required_authority_variant != AuthorityVariant::Human {
@@ -103,7 +105,8 @@ impl Verifier {
         self.check_in_force(intent)
     }
 
-    /// Signs that an intent lands the approved change. The caller has computed that.
+    /// Signs a confirmation that the intent lands the change that persons have approved. This method does not compare
+    /// the changes: the caller must have done so.
     ///
     /// # Errors
     /// The same as [`Verifier::check_advisable`].
@@ -116,8 +119,8 @@ impl Verifier {
         )?)
     }
 
-    /// Takes new terms and the share for them. All current nonces are dropped, because they belong
-    /// to the earlier roster or key.
+    /// Switches to new terms, and to the key share that belongs to them. All current nonces are dropped, because they
+    /// belong to the earlier roster or key.
     pub fn adopt(&mut self, terms: Terms, share: Option<KeyShare>) {
         self.terms = terms;
         self.share = share;
@@ -179,8 +182,8 @@ impl Verifier {
         self.answer_again(&frozen.digest(), asked, rng).map(Next::Effects)
     }
 
-    /// Casts the vote on this intent, and stores it with its commitments in one write. If a vote
-    /// exists already, that vote counts and `evaluation` is dropped.
+    /// Casts the vote on this intent, and stores it with its commitments in one write. If the verifier
+    /// has already voted, it answers with that vote's seal, and ignores `evaluation`.
     ///
     /// # Errors
     /// [`Refused`]. Nothing has changed then.
@@ -282,8 +285,8 @@ impl Verifier {
         found.is_some_and(|it| it.vote_key == self.seat.key.public_key() && it.identifier == self.seat.identifier)
     }
 
-    /// Checks that the intent has not expired, and belongs to the current autonomy epoch. Both are
-    /// known only as far as proofs have arrived.
+    /// Checks that the intent has not expired, and belongs to the current autonomy epoch. The verifier knows
+    /// time and epoch only from the proofs that it has received, so both may lag behind the journal.
     fn check_in_force(&self, intent: &SovereignActionIntentV1) -> Result<(), Refused> {
         if intent.expires_at <= self.state_time {
             return Err(Refused::Expired);
@@ -294,7 +297,8 @@ impl Verifier {
         Ok(())
     }
 
-    /// Loads a stored ballot into memory. Returns whether a vote exists.
+    /// Returns whether this verifier has voted on the intent. If so, the ballot is in memory afterwards: it is loaded
+    /// from `stored` if necessary. If not, there is room in memory for a new ballot.
     fn recall(&mut self, digest: &IntentDigest, stored: Option<&BallotRecordV1>) -> Result<bool, Refused> {
         self.requests += 1;
         if let Some(session) = self.sessions.get_mut(digest) {
@@ -324,7 +328,7 @@ impl Verifier {
         Ok(true)
     }
 
-    /// If memory is full, drops the ballot with the oldest request. Its record stays in the store.
+    /// If memory is full, drops the least recently used ballot. Its record stays in the store.
     /// Its nonces are lost, so a coordinator must ask for fresh ones.
     fn make_room(&mut self) {
         while self.sessions.len() >= SESSIONS_OPEN_MAX {
@@ -356,8 +360,8 @@ impl Verifier {
         })
     }
 
-    /// Answers a repeated packet. The vote stays the same. A new boot or a higher term gets fresh
-    /// commitments.
+    /// Answers a repeated packet. The vote stays the same. The verifier issues fresh commitments if it has restarted
+    /// since the last issue, or if the packet has a higher term, but at most `ISSUES_MAX` times for one intent.
     fn answer_again(
         &mut self,
         digest: &IntentDigest,
@@ -384,13 +388,14 @@ impl Verifier {
         effects
     }
 
+    /// Whether the vote was cast under the roster and the quorum key that are in force.
     fn vote_is_current(&self, vote: &VoteV1) -> bool {
         vote.roster_epoch == self.terms.roster().roster_epoch
             && Some(vote.quorum_key_epoch) == self.terms.quorum_key().map(|k| k.epoch)
     }
 
-    /// Draws fresh nonces, one per subset, and records their commitments. Earlier nonces are
-    /// dropped.
+    /// Generates fresh nonces, one for each group of three signers with this verifier, and records their commitments.
+    /// Earlier nonces are dropped.
     fn issue(
         &self,
         session: &mut Session,
@@ -400,6 +405,7 @@ impl Verifier {
         let share = self.current_share().ok_or(Refused::StaleRoster)?;
         let number = session.record.issues.len() as u64 + 1;
         let vote = session.record.vote.digest();
+        // The context is mixed into the nonces, so that they differ even if the random generator repeats itself.
         let context = if Bug::NonceDerived.planted() {
             vote
         } else {
@@ -432,7 +438,8 @@ impl Verifier {
         vec![persist(&session.record), self.sealed_answer(session)]
     }
 
-    /// The seal, the commitments if their nonces still exist, and the opened sheet.
+    /// Builds the answer to a packet: the seal, the commitments if their nonces still exist, and the sheet if one was
+    /// opened.
     fn sealed_answer(&self, session: &Session) -> VerifierEffect {
         let commitments = session
             .record

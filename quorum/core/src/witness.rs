@@ -5,25 +5,25 @@
 //!
 //! ```text
 //!   the proof begins at the last cosigned head    ─▶ store the new head, then cosign it
-//!   the proof begins at another size              ─▶ answer the last head: prove from there
+//!   the proof begins at another size              ─▶ answer with the last head: the node must prove from there
 //!   the proof begins at the last head's size,
 //!     but at another root, and is valid           ─▶ two histories: store both, report, never cosign again
 //! ```
 //!
 //! The rule is that of a C2SP `tlog-witness`, with one addition: the node also names the root where
-//! its proof begins. So only a valid proof can show two histories, and a damaged one cannot accuse
-//! the nodes.
+//! its proof begins. So the witness can tell a damaged proof from a valid proof of another history. A damaged proof
+//! is only refused, and is never taken as evidence against the nodes.
 //!
 //! Three of four witnesses must cosign a head. Any two such groups share two witnesses. So one
 //! dishonest witness is not enough for two histories. A witness does not judge the content.
 //!
-//! After the loss of the journal, an act of the offline root begins a new history from the leaves
-//! that are left. Only that act leads a witness into it:
+//! After the loss of the journal, an act of the offline root begins a new history from the surviving leaves. `kept` is
+//! the head of those leaves. A witness *enters* the new history, which means that it switches to it, only by that act:
 //!
 //! ```text
 //!   earlier history   0 ─── kept ┄┄ lost leaves       its heads are refused from now on
 //!   new history       0 ─── kept ─── act ─── …        the first proof begins at the last cosigned head,
-//!                                                     or at `kept`, if that head has lost leaves
+//!                                                     or at `kept`, if that head covers lost leaves
 //! ```
 
 use minicbor::{Decode, Encode};
@@ -40,7 +40,7 @@ use crate::planted::Bug;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct WitnessRecordV1 {
-    /// The last cosigned head, with the nodes' signatures: the text of a note. Empty if the witness
+    /// The last cosigned head with the nodes' signatures, in text form (a signed note). Empty if the witness
     /// has entered a history and has not cosigned any head.
     #[n(0)]
     pub last: Bytes,
@@ -80,10 +80,10 @@ pub struct Presented {
 /// A witness's answer to a head.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Witnessing {
-    /// Cosign the head once the record is durable. There is no record if this witness has cosigned
-    /// the head before.
+    /// Cosign the head once the record is durable. `None` means that this witness has cosigned
+    /// the head before, so there is nothing to store.
     Cosign(Option<WitnessRecordV1>),
-    /// The proof must begin at the witness's last head. This is that head.
+    /// The head is not cosigned, because the proof must begin at the witness's last head. Contains that last head.
     Last(Box<Note>),
     /// The witness has not cosigned any head of this history. The proof must begin at this size.
     Begin(u64),
@@ -132,7 +132,8 @@ pub enum NotEntered {
         /// Number of leaves in the cosigned head.
         size: u64,
     },
-    /// The lost leaves that only this witness knows may have used numbers after the act's last one.
+    /// This witness knows of so many more lost leaves than the act that they may have issued numbers above the act's
+    /// `last_number`. The new history would issue those numbers again.
     #[error(
         "the act of the root begins history {history} and knows {last_seen} earlier leaves, but this witness has cosigned {size}: numbers could repeat"
     )]
@@ -164,41 +165,42 @@ pub struct Witness {
     last: Option<Last>,
     contradiction: Option<Note>,
     entered: Option<EnteredHistoryV1>,
-    /// The kept head of the root's last replacement in this history.
+    /// The head that the root has named as kept when it last replaced parties in this history.
     kept_head: Option<JournalHeadV1>,
 }
 
 impl Witness {
-    /// Resumes from the stored record.
+    /// Resumes from the stored record. Without a record, the witness is new.
     ///
     /// # Errors
     /// [`UnreadableRecord`]. The witness must not start anew, because it could then cosign another
     /// history.
-    pub fn resume(kept: Option<&WitnessRecordV1>) -> Result<Witness, UnreadableRecord> {
-        let Some(kept) = kept else {
+    pub fn resume(stored: Option<&WitnessRecordV1>) -> Result<Witness, UnreadableRecord> {
+        let Some(stored) = stored else {
             return Ok(Witness::default());
         };
         let note = |bytes: &Bytes| {
             let text = str::from_utf8(&bytes.0).map_err(|_| UnreadableRecord)?;
             Note::parse(text).map_err(|_| UnreadableRecord)
         };
-        let last = if kept.last.0.is_empty() && kept.entered.is_some() {
+        let last = if stored.last.0.is_empty() && stored.entered.is_some() {
             None
         } else {
-            let last = note(&kept.last)?;
+            let last = note(&stored.last)?;
             let head = Checkpoint::parse(last.text()).map_err(|_| UnreadableRecord)?;
             Some(Last { head, note: last })
         };
         Ok(Witness {
             last,
-            contradiction: kept.contradiction.as_ref().map(note).transpose()?,
-            entered: kept.entered,
+            contradiction: stored.contradiction.as_ref().map(note).transpose()?,
+            entered: stored.entered,
             kept_head: None,
         })
     }
 
-    /// Takes the kept head of the root's last replacement in this history. A witness that has never
-    /// cosigned begins there. Otherwise two new witnesses could help to drop what the lost ones signed.
+    /// Sets the head that the root has named as kept when it last replaced parties in this history. If this witness has
+    /// never cosigned, its first head must extend that head. Without this rule, two new witnesses could cosign a
+    /// journal that lacks leaves which the lost witnesses had cosigned.
     #[must_use]
     pub fn with_kept_head(self, kept_head: Option<JournalHeadV1>) -> Witness {
         Witness { kept_head, ..self }
@@ -232,27 +234,30 @@ impl Witness {
         if history <= self.history() {
             return Ok(None);
         }
-        let known = self.begin();
-        let size = known.size;
-        let contradicts = |it: &JournalHeadV1| it.size == size && it.root != known.root;
+        let own_head = self.begin();
+        let size = own_head.size;
+        let contradicts = |it: &JournalHeadV1| it.size == size && it.root != own_head.root;
         if [recovery.kept, recovery.last_seen].iter().any(contradicts) {
             return Err(NotEntered::OtherLeaves { history, size });
         }
-        // No leaf raises a number by more than one, and at least half of the act's numbers are free.
+        // The new history must not repeat a number, such as a marker, that a lost leaf has issued. The act reserves
+        // half of `last_number` for lost leaves that it does not know, and each leaf raises a counter by at most one.
+        // So this witness must not know of more such leaves than that.
         let last_seen = recovery.last_seen.size;
         let unreported = size.saturating_sub(last_seen);
         if unreported > recovery.last_number / 2 && !Bug::LostLeavesIgnored.planted() {
             return Err(NotEntered::TooManyLost { history, last_seen, size });
         }
-        // A larger head has lost leaves, and the new history does not continue it.
+        // If this witness's head is larger than the kept head, it covers lost leaves, and the new history cannot extend
+        // it. The first proof then begins at the kept head.
         let kept = recovery.kept;
-        let begin = if size > kept.size { kept } else { known };
+        let begin = if size > kept.size { kept } else { own_head };
         self.entered = Some(EnteredHistoryV1 { history, begin });
         Ok(Some(self.record()))
     }
 
-    /// Checks a head, which the nodes of `policy` must have signed. After [`Witnessing::Cosign`] it
-    /// is the last head. If its record cannot be made durable, do not use the witness again.
+    /// Checks a head, which the nodes of `policy` must have signed. After [`Witnessing::Cosign`], that head
+    /// is the witness's last head. If the returned record cannot be made durable, do not use the witness again.
     ///
     /// # Errors
     /// [`NotWitnessed`]. Nothing has changed then.
@@ -266,27 +271,29 @@ impl Witness {
         let Some(last) = self.last_of_this_history() else {
             return self.present_first(head, presented);
         };
-        let size = last.head.size;
-        let root = last.head.root;
-        let same_history = if head.size == size {
-            head.root == root
-        } else if head.size < size || presented.old_size != size {
+        let last_size = last.head.size;
+        let last_root = last.head.root;
+        let same_history = if head.size == last_size {
+            head.root == last_root
+        } else if head.size < last_size || presented.old_size != last_size {
+            // The proof does not lead from the last head to this head, so the two cannot be compared.
             return Ok(Witnessing::Last(Box::new(last.note.clone())));
         } else {
-            presented.verify_proof(size, &presented.old_root, &head)?;
-            presented.old_root == root || Bug::AnyHistoryWitnessed.planted()
+            // Verify against the root that the node names. A valid proof from another root shows a second history.
+            presented.verify_proof(last_size, &presented.old_root, &head)?;
+            presented.old_root == last_root || Bug::AnyHistoryWitnessed.planted()
         };
         if !same_history {
             self.contradiction = Some(presented.head);
             return Ok(Witnessing::Forked(self.record()));
         }
-        if head.size == size {
+        if head.size == last_size {
             return Ok(Witnessing::Cosign(None));
         }
         Ok(self.advance(head, presented.head))
     }
 
-    /// Checks the first head of a history.
+    /// Checks the first head that this witness is to cosign in its current history.
     fn present_first(&mut self, head: Checkpoint, presented: Presented) -> Result<Witnessing, NotWitnessed> {
         let kept_head = self.kept_head.filter(|_| self.last.is_none() && !Bug::KeptHeadIgnored.planted());
         let begin = kept_head.unwrap_or_else(|| self.begin());
@@ -302,12 +309,13 @@ impl Witness {
 
     /// Refuses a head of another journal, or of a history that the witness has left or not entered.
     fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
-        let known = self.last.as_ref().map_or(found, |last| last.head.origin);
+        let last_origin = self.last.as_ref().map_or(found, |last| last.head.origin);
         let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
-        // The move to separate servers changes the stage, together with the history.
-        let may_grow = history > known.history && known.stage.leads_to(found.stage);
-        let stage = if may_grow { found.stage } else { known.stage };
-        let expected = Origin { stage, history, ..known };
+        // The *stage* in the origin says whether the organism runs on one server. It may change only when the organism
+        // grows to separate servers, which also begins a new history.
+        let may_grow = history > last_origin.history && last_origin.stage.leads_to(found.stage);
+        let stage = if may_grow { found.stage } else { last_origin.stage };
+        let expected = Origin { stage, history, ..last_origin };
         if expected == found {
             return Ok(());
         }

@@ -9,7 +9,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, Name, PublicKey};
 
-/// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
+/// One intent to judge. Each field is either proven by the journal or is this verifier's own data. No field relies on
+/// the word of a single node.
 #[derive(Clone, Debug)]
 pub struct Case {
     /// The intent, as it is frozen in the journal.
@@ -30,11 +31,11 @@ pub struct Case {
     pub path_rules: PathRules,
     /// Whether the constitution allows submodule entries in a landing's repository.
     pub allows_submodules: bool,
-    /// Which refs of a landing's repository are protected. `None` stands for all of them.
+    /// Which refs of a landing's repository are protected. `None` means that all refs are protected.
     pub protection: Option<ProtectionV1>,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
-    /// A fresh random value. An answer that repeats it cannot be a replay.
+    /// A fresh random value. If the answer of an external judge contains this value, the answer cannot be a replay.
     pub nonce: Digest,
 }
 
@@ -57,7 +58,8 @@ impl Case {
         }
     }
 
-    /// Whether anyone can push to this ref of a landing's repository.
+    /// Whether this ref of the landing's repository is unprotected, so that it can move without the journal's
+    /// permission.
     pub fn is_free(&self, reference: &str) -> bool {
         self.protection.as_ref().is_some_and(|it| !it.covers(reference))
     }
@@ -68,7 +70,8 @@ impl Case {
     }
 }
 
-/// A landing that may soon be frozen. This is one node's word, so it may only cause a fetch.
+/// A landing that may soon be frozen. Only one node has announced it, without proof. So the verifier uses it for
+/// nothing but an early fetch.
 #[derive(Clone, Debug)]
 pub struct Upcoming {
     /// The repository.
@@ -81,7 +84,7 @@ pub struct Upcoming {
     pub evidence: Vec<Digest>,
 }
 
-/// Counts of this verifier's ballots in the hour and the day before the intent was frozen.
+/// Counts of this verifier's earlier ballots whose intents were frozen within an hour, or within a day, of this intent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BallotHistory {
     /// Intents of the same proposer, within an hour.

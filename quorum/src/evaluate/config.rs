@@ -1,7 +1,8 @@
-//! The section `[evaluate]` of the configuration. It selects the checks (evaluators) for each class of actions.
+//! The section `[evaluate]` of the configuration. It selects the evaluators for each class of actions. The evaluators
+//! of a verifier together are its *panel*, which has nothing to do with a mission's panel of agents.
 //!
-//! An invalid setting of an evaluator that is used fails the start and `config check`, so it never fails a vote.
-//! Settings of unused evaluators are not checked.
+//! If an evaluator in use has an invalid setting, the verifier does not start and `config check` fails. So the mistake
+//! does not first show up in a vote. Settings of unused evaluators are not checked.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,15 +31,17 @@ const KNOWN: &str = "git, evidence, impact, model, cedar, http, command/NAME";
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct EvaluateConfig {
-    /// Evaluators for all classes that `classes` does not name. An empty list rejects them.
+    /// Evaluators for all classes that `classes` does not name. If the list is empty, all intents of those classes are
+    /// rejected.
     pub evaluators: Vec<String>,
     /// Time that each evaluator gets, in milliseconds. If one is late and none rejects, the verifier does not vote.
     pub deadline_ms: u64,
-    /// Evaluators by class of actions (`land`, `release_promote`, …). An empty list rejects the class.
+    /// Evaluators by class of actions (`land`, `release_promote`, …). If a list is empty, all intents of that
+    /// class are rejected.
     pub classes: BTreeMap<String, Vec<String>>,
     /// Settings of `git`: rules about the change.
     pub git: GitConfig,
-    /// What differs from `git`, by repository.
+    /// Settings that override those of `git` for one repository, by its name.
     pub repositories: BTreeMap<String, Exceptions>,
     /// Settings of `evidence`: which signed files must exist.
     pub evidence: EvidenceConfig,
@@ -73,7 +76,8 @@ impl Default for EvaluateConfig {
 }
 
 impl EvaluateConfig {
-    /// Creates the panel. Clones are stored below `data`. Programs cannot read `hidden`.
+    /// Creates the panel. Clones are stored below `data`. The programs that evaluators run cannot read the paths in
+    /// `hidden`.
     pub(crate) fn panel(&self, data: &Path, hidden: &[PathBuf], organism: OrganismId) -> Result<Panel, SetupFailure> {
         if self.deadline_ms == 0 {
             let what = "must be above 0";
@@ -88,6 +92,8 @@ impl EvaluateConfig {
         };
         let evaluators = factory.evaluators("evaluate.evaluators", &self.evaluators)?;
         let deadline = Duration::from_millis(self.deadline_ms);
+        // The builder is not configurable. It rebuilds the commit of a landing request, so that the git gate cannot
+        // swap it.
         let builder =
             factory.per_repository(Box::new(|it| Ok(Arc::new(RequestEvaluator(Arc::clone(&it.quarantine))))))?;
         let mut panel = Panel::new(evaluators, deadline).with_builder(builder);
@@ -145,7 +151,8 @@ impl<'a> EvaluatorFactory<'a> {
         Ok(match name {
             "git" => {
                 for (name, exceptions) in &config.repositories {
-                    // Only the rules can be checked before persons add the repository's URL.
+                    // Create each repository's evaluator once, only to validate its settings. If its source will be a
+                    // URL that persons add later, the empty name skips the check of the source.
                     let name =
                         if config.git.has_only_hosts() && exceptions.source.is_empty() { "" } else { name.as_str() };
                     let git = exceptions.applied(&config.git, name, &config.git.source);
@@ -170,8 +177,8 @@ impl<'a> EvaluatorFactory<'a> {
             "cedar" => Arc::new(config.cedar.evaluator()?),
             "http" => Arc::new(config.http.evaluator(self.organism)?),
             _ => {
-                let command = name.strip_prefix("command/");
-                let Some((name, command)) = command.and_then(|it| config.command.get_key_value(it)) else {
+                let command_name = name.strip_prefix("command/");
+                let Some((name, command)) = command_name.and_then(|it| config.command.get_key_value(it)) else {
                     let what = format!("{name} is not an evaluator; the evaluators are {KNOWN}");
                     return Err(SetupFailure::setting(key, what));
                 };
@@ -180,6 +187,7 @@ impl<'a> EvaluatorFactory<'a> {
         })
     }
 
+    /// Returns an evaluator that passes each intent to a separate evaluator for its repository, which `create` builds.
     fn per_repository(&self, create: Create) -> Result<Arc<dyn Evaluator>, SetupFailure> {
         Ok(Arc::new(PerRepository::new(&self.repositories, create)?))
     }
@@ -188,9 +196,10 @@ impl<'a> EvaluatorFactory<'a> {
         let defaults = self.config.impact.clone();
         let hidden = self.hidden.to_vec();
         let mut exceptions = BTreeMap::new();
-        for (name, own) in &self.config.repositories {
+        for (name, overrides) in &self.config.repositories {
             let mut impact = defaults.clone();
-            impact.guarded_paths = own.guarded_paths.clone().unwrap_or(impact.guarded_paths);
+            impact.guarded_paths = overrides.guarded_paths.clone().unwrap_or(impact.guarded_paths);
+            // Only validates the settings.
             impact.rules()?;
             exceptions.insert(name.clone(), impact);
         }
@@ -219,6 +228,7 @@ impl<'a> EvaluatorFactory<'a> {
                 Host { binary: Path::new(sandbox::OWN_BINARY), hidden: &hidden, quarantine: &it.quarantine, deadline };
             Ok(Arc::new(command.evaluator(&name, &host)?))
         });
+        // A program that reads no clone does not depend on the repository, so one evaluator serves all repositories.
         if needs_clone { self.per_repository(create) } else { create(&self.repositories.first) }
     }
 }

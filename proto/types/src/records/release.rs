@@ -1,4 +1,8 @@
-//! Releases. A manifest names every file of a candidate, and everything else names the manifest's digest.
+//! The records of a release. A *candidate* is the set of files built from one commit, and its *manifest* lists each
+//! file with its digest. Test results, reviews and promotions refer to the candidate by the digest of the manifest.
+//!
+//! The *terms* say what every candidate of a product must pass. A *gate* here is a named test of the candidate, not the
+//! git gate. A release runs as a mission, whose two steps *promote* (publish) the candidate to the two channels.
 //!
 //! ```text
 //!   manifest ─▶ mission ─▶ gates and rehearsal ─▶ review ─▶ canary ─▶ stable
@@ -24,13 +28,14 @@ use crate::limits::{
 };
 use crate::pattern::Pattern;
 
-/// How the path of every channel begins.
+/// The prefix of each channel's resource path, which is `releases/PRODUCT/CHANNEL`.
 pub const RELEASES: &str = "releases/";
 /// Most bytes of a version, or of a file's name.
 const WORD_LEN_MAX: usize = 128;
-/// The words after each value in the text of a [`GateSpec`]. Signatures cover them, so they never change.
+/// A [`GateSpec`] is stored as one sentence with three values: the error percentage, the number of cases and the
+/// corpus. These are the words that follow each value. Signatures cover the sentence, so the words never change.
 const SPEC_WORDS: [&str; 3] = ["% errors in at least ", " cases of corpus ", ", with 95% confidence"];
-/// One part per million as a percentage, in the units of [`number`].
+/// One part per million as a percentage, in the units of [`parse_decimal`]: 0.0001 times 10^20.
 const PPM_UNITS: i128 = 10_i128.pow(16);
 
 words! {
@@ -50,10 +55,10 @@ pub struct ReleaseGateV1 {
     /// Its name.
     #[n(0)]
     pub name: Name,
-    /// What it shows, or why it cannot run.
+    /// What the gate tests, or why it cannot run.
     #[n(1)]
     pub about: Text,
-    /// The command, for `/bin/sh`. A gate without one is not required, and always shows as not run.
+    /// The command, for `/bin/sh`. A gate without a command need not pass, and is always shown as not run.
     #[n(2)]
     pub command_optional: Option<Text>,
     /// The number that the command must print.
@@ -72,7 +77,8 @@ pub struct GateMetricV1 {
     #[n(1)]
     pub min_optional: Option<Text>,
     /// The highest value that passes. From feature level 11 on, it can instead be the text of a specification: an error
-    /// rate, the fewest cases, and a corpus. Earlier builds find no number in that text, so they refuse the terms.
+    /// rate, a minimum number of cases, and a corpus. Earlier builds cannot parse that text as a number, so they refuse
+    /// the terms.
     #[n(2)]
     pub max_optional: Option<Text>,
 }
@@ -83,13 +89,13 @@ pub struct GateMetricV1 {
 pub struct GateSpec {
     /// SHA-256 of the corpus.
     pub corpus: Digest,
-    /// Fewest cases.
+    /// The minimum number of cases that the gate must measure.
     pub cases_min: u64,
     /// The one-sided 95% upper bound of the error rate must be below this, in parts per million.
     pub error_ppm_max: u64,
 }
 
-/// How runners build a candidate. Paths start at the checkout, and their last part is a pattern.
+/// How runners build a candidate. Paths are relative to the checkout, and their last part is a pattern.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleaseBuildV1 {
@@ -114,7 +120,7 @@ pub struct ReleaseBuildV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BuildOrderV1 {
-    /// The terms, as the evidence rule has them.
+    /// The terms of the release, as the evidence rule states them.
     #[n(0)]
     pub terms: ReleaseTermsV1,
     /// The version.
@@ -126,7 +132,7 @@ pub struct BuildOrderV1 {
     /// Digest of the effector's definition that promotes the candidate.
     #[n(3)]
     pub definition_digest: Digest,
-    /// When it was written. A second try is another order.
+    /// When the order was written. This time gives a repeated order a different digest.
     #[n(4)]
     pub created_at: u64,
 }
@@ -135,7 +141,7 @@ pub struct BuildOrderV1 {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleaseReviewV1 {
-    /// The provider. Empty if the reviewer's operator has named none.
+    /// The provider that has made the review. Empty if the reviewer's operator has not named the provider.
     #[n(0)]
     pub provider: Text,
     /// The model. Empty if the reviewer does not know it.
@@ -146,7 +152,7 @@ pub struct ReleaseReviewV1 {
     pub answers: Vec<Text>,
 }
 
-/// What every candidate of one product must pass, and who says so.
+/// What every candidate of one product must pass, and which runners and reviewers judge the candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleaseTermsV1 {
@@ -165,7 +171,8 @@ pub struct ReleaseTermsV1 {
     /// The gate that rehearses the upgrade and the rollback.
     #[n(4)]
     pub rehearsal: Name,
-    /// Name of the claim that every gate has passed and the release is ratified. It is none of `gates`.
+    /// Name of the final claim that every gate has passed and the release is published. No entry of `gates` may have
+    /// this name.
     #[n(5)]
     pub final_gate: Name,
     /// How long each gate and the review may run.
@@ -180,7 +187,7 @@ pub struct ReleaseTermsV1 {
     /// The hosts of the providers that may see the code.
     #[n(9)]
     pub hosts: Vec<Name>,
-    /// How the runners build a candidate. `None` if its agent builds it.
+    /// How the runners build a candidate. `None` if the agent builds the candidate itself.
     #[n(10)]
     pub build_optional: Option<Box<ReleaseBuildV1>>,
     /// The threats that an approving review must answer. Not encoded if empty.
@@ -226,18 +233,18 @@ pub struct ManifestV1 {
     /// The in-toto statement about the artifacts.
     #[n(5)]
     pub provenance: ReleaseFileV1,
-    /// How to go back.
+    /// The file that describes how to undo the release.
     #[n(6)]
     pub rollback_plan: ReleaseFileV1,
     /// Digest of the effector's definition that promotes it.
     #[n(7)]
     pub definition_digest: Digest,
-    /// When it was written. A second try with the same files is another candidate.
+    /// When the manifest was written. This time makes a second attempt with the same files a different candidate.
     #[n(8)]
     pub created_at: u64,
 }
 
-/// Why terms or a manifest are invalid.
+/// Why terms or a manifest are invalid. The comment of each variant names the part that is at fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadRelease {
     /// `gates` or `final_gate`.
@@ -291,31 +298,33 @@ fn is_filled(text: &Text) -> bool {
     !text.as_str().trim().is_empty()
 }
 
-/// A decimal number with up to 18 digits before its point and 20 after it, in units of the last place.
-fn number(text: &Text) -> Option<i128> {
+/// Parses a decimal number, and returns it multiplied by 10^20, so that comparisons are exact. There is room for 18
+/// digits before the point and 20 after it. Returns `None` if the text is not a number or does not fit.
+fn parse_decimal(text: &Text) -> Option<i128> {
     let (whole, fraction) = text.as_str().split_once('.').unwrap_or((text.as_str(), ""));
-    let is_exact = fraction.len() <= 20
+    let is_well_formed = fraction.len() <= 20
         && text.as_str().ends_with(|it: char| it.is_ascii_digit())
         && fraction.bytes().all(|it| it.is_ascii_digit());
-    format!("{whole}{fraction:0<20}").parse::<i128>().ok().filter(|_| is_exact)
+    format!("{whole}{fraction:0<20}").parse::<i128>().ok().filter(|_| is_well_formed)
 }
 
 impl GateMetricV1 {
-    /// A metric with a specification. `None` unless it has 1 to [`CASES_MAX`] cases, and the percentage is between 0 and
-    /// 100, with at most four decimals.
+    /// Builds a metric with a specification. Returns `None` unless `cases_min` is 1 to [`CASES_MAX`], and
+    /// `error_percent` is above 0 and below 100, with at most four decimals.
     pub fn with_spec(name: Name, corpus: &Digest, cases_min: u64, error_percent: &str) -> Option<GateMetricV1> {
-        let [errors, cases, end] = SPEC_WORDS;
-        let text = Text::new(&format!("{error_percent}{errors}{cases_min}{cases}{corpus}{end}")).ok()?;
+        let [after_percent, after_cases, end] = SPEC_WORDS;
+        let text = Text::new(&format!("{error_percent}{after_percent}{cases_min}{after_cases}{corpus}{end}")).ok()?;
         Some(GateMetricV1 { name, min_optional: None, max_optional: Some(text) }).filter(|it| it.spec().is_some())
     }
 
     /// The specification, if the metric has a valid one instead of thresholds.
     pub fn spec(&self) -> Option<GateSpec> {
-        let [errors, cases, end] = SPEC_WORDS;
+        let [after_percent, after_cases, end] = SPEC_WORDS;
         let text = self.max_optional.as_ref().filter(|_| self.min_optional.is_none())?;
-        let (percent, rest) = text.as_str().split_once(errors)?;
-        let (cases_min, corpus) = rest.strip_suffix(end)?.split_once(cases)?;
-        let units = number(&Text::lossy(percent)).filter(|it| it % PPM_UNITS == 0)?;
+        let (percent, rest) = text.as_str().split_once(after_percent)?;
+        let (cases_min, corpus) = rest.strip_suffix(end)?.split_once(after_cases)?;
+        // The percentage must be a whole number of parts per million.
+        let units = parse_decimal(&Text::lossy(percent)).filter(|it| it % PPM_UNITS == 0)?;
         Some(GateSpec {
             corpus: corpus.parse().ok()?,
             cases_min: cases_min.parse().ok().filter(|it| (1..=CASES_MAX).contains(it))?,
@@ -325,7 +334,7 @@ impl GateMetricV1 {
 
     /// Whether a value is a number within the thresholds. Always false for a metric with a specification.
     pub fn is_met_by(&self, value: &Text) -> bool {
-        let is_ordered = |low: &Text, high: &Text| match (number(low), number(high)) {
+        let is_ordered = |low: &Text, high: &Text| match (parse_decimal(low), parse_decimal(high)) {
             (Some(low), Some(high)) => low <= high,
             _ => false,
         };
@@ -333,7 +342,8 @@ impl GateMetricV1 {
             && self.max_optional.iter().all(|it| is_ordered(value, it))
     }
 
-    /// Whether there is a specification, or a threshold that a number can meet. If any number can, the threshold does.
+    /// Whether the metric has a specification, or thresholds that some number can meet. If some number meets them, then
+    /// the value of a threshold meets them too, so only those values are tried.
     fn is_valid(&self) -> bool {
         self.spec().is_some() || self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
     }
@@ -355,7 +365,7 @@ impl ReleaseBuildV1 {
 }
 
 impl BuildOrderV1 {
-    /// The digest that jobs and failures name.
+    /// The digest by which build jobs and their failures refer to this order.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
@@ -369,12 +379,12 @@ impl BuildOrderV1 {
 }
 
 impl ReleaseTermsV1 {
-    /// The resource of a channel. Its head is the digest of a manifest.
+    /// The resource that a promotion to `channel` changes. Its head is the digest of the manifest that was promoted.
     pub fn resource(&self, channel: ReleaseChannel) -> ExternalResource {
         ExternalResource { realm: self.realm.clone(), path: Text::lossy(&format!("{RELEASES}{}/{channel}", self.name)) }
     }
 
-    /// The channel that a resource is.
+    /// The channel whose resource is `resource`. `None` if `resource` is not a channel of this product.
     pub fn channel_of(&self, resource: &ExternalResource) -> Option<ReleaseChannel> {
         ReleaseChannel::ALL.iter().copied().find(|it| self.resource(*it) == *resource)
     }
@@ -384,7 +394,7 @@ impl ReleaseTermsV1 {
         self.gates.iter().filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
     }
 
-    /// How many runners must build a candidate. 0 if its agent builds it.
+    /// How many runners must build a candidate. 0 if the agent builds the candidate itself.
     pub fn builders(&self) -> u64 {
         self.build_optional.as_ref().map_or(0, |it| it.builders)
     }
@@ -394,8 +404,8 @@ impl ReleaseTermsV1 {
         self.gates.iter().find(|it| it.name == *gate)?.metric_optional.as_ref()
     }
 
-    /// Whether a review says enough. An approval answers each threat, and names its provider and model. Terms without
-    /// a later field keep their earlier rule.
+    /// Whether a review says enough for these terms. An approving review must answer each threat, and name its provider
+    /// and model. Terms that use no field of `RELEASE_BUILD_LEVEL` accept every review, as the levels below it do.
     pub fn is_answered_by(&self, review: &ReviewV1) -> bool {
         let is_complete = |it: &ReleaseReviewV1| {
             it.answers.len() == self.threats.len() && it.answers.iter().chain([&it.provider, &it.model]).all(is_filled)
@@ -405,14 +415,15 @@ impl ReleaseTermsV1 {
             || review.release_optional.as_deref().is_some_and(is_complete)
     }
 
-    /// Whether the terms have a field of [`crate::limits::RELEASE_BUILD_LEVEL`].
+    /// Whether the terms use a field that needs [`crate::limits::RELEASE_BUILD_LEVEL`]: a build, threats or a metric.
     pub fn is_of_build_level(&self) -> bool {
         self.build_optional.is_some()
             || !self.threats.is_empty()
             || self.gates.iter().any(|it| it.metric_optional.is_some())
     }
 
-    /// Whether a feature level knows the specifications of the metrics. Builds of earlier levels take them for invalid.
+    /// Returns false if a metric has a specification and `feature_level` is below `TEAM_LEVEL`. Builds of those levels
+    /// treat a specification as invalid.
     pub fn has_specs_known_at(&self, feature_level: u64) -> bool {
         feature_level >= TEAM_LEVEL
             || self.gates.iter().flat_map(|it| &it.metric_optional).all(|it| it.spec().is_none())
@@ -421,9 +432,9 @@ impl ReleaseTermsV1 {
     /// Checks the fields.
     pub fn validate(&self) -> Result<(), BadRelease> {
         let names = Vec::from_iter(self.gates.iter().map(|it| &it.name).chain([&self.final_gate]));
-        let has_commands = self.required().all(|(_, it)| !it.as_str().trim().is_empty());
+        let has_commands = self.required().all(|(_, command)| !command.as_str().trim().is_empty());
         ensure(is_set(&names, RELEASE_LISTED_MAX) && has_commands, BadRelease::Gates)?;
-        ensure(self.required().any(|(it, _)| *it == self.rehearsal), BadRelease::Rehearsal)?;
+        ensure(self.required().any(|(name, _)| *name == self.rehearsal), BadRelease::Rehearsal)?;
         ensure((1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds), BadRelease::TimeLimit)?;
         ensure(
             is_set(&self.runners, RUN_PARTIES_MAX) && is_set(&self.reviewers, RUN_PARTIES_MAX),
@@ -431,8 +442,9 @@ impl ReleaseTermsV1 {
         )?;
         ensure(self.branch.reference.as_str().starts_with("refs/"), BadRelease::Commit)?;
         if let Some(build) = &self.build_optional {
-            let are_paths = !build.artifacts.is_empty() && build.paths().all(|it| Pattern::new(it.as_str()).is_ok());
-            ensure(is_filled(&build.command) && are_paths, BadRelease::Build)?;
+            let has_valid_paths =
+                !build.artifacts.is_empty() && build.paths().all(|it| Pattern::new(it.as_str()).is_ok());
+            ensure(is_filled(&build.command) && has_valid_paths, BadRelease::Build)?;
             ensure((1..=self.runners.len() as u64).contains(&build.builders), BadRelease::Builders)?;
         }
         for gate in &self.gates {
@@ -460,18 +472,18 @@ impl ManifestV1 {
         is_word(text)
     }
 
-    /// The digest that receipts, reviews and promotions name.
+    /// The digest by which receipts, reviews and promotions refer to this candidate.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
 
-    /// The order that this candidate answers.
+    /// The build order that corresponds to this candidate: the manifest without its files.
     pub fn order(&self) -> BuildOrderV1 {
         let ManifestV1 { terms, version, commit, definition_digest, created_at, .. } = self.clone();
         BuildOrderV1 { terms, version, commit, definition_digest, created_at }
     }
 
-    /// The head of a channel that has this candidate.
+    /// The head that a channel has once this candidate is promoted to it.
     pub fn head(&self) -> Bytes {
         Bytes(self.digest().0.to_vec())
     }
@@ -481,7 +493,7 @@ impl ManifestV1 {
         self.artifacts.iter().chain([&self.sbom, &self.provenance, &self.rollback_plan])
     }
 
-    /// The digests of all files, ascending and without repeats. The receipt of a passed gate has exactly these.
+    /// The digests of all files, ascending and without repeats. The receipt of a passed gate lists exactly these.
     pub fn file_digests(&self) -> Vec<Digest> {
         Vec::from_iter(BTreeSet::from_iter(self.files().map(|it| it.digest)))
     }
@@ -490,21 +502,23 @@ impl ManifestV1 {
     pub fn validate(&self) -> Result<(), BadRelease> {
         self.order().validate()?;
         ensure(self.files().all(|it| is_word(&it.name)), BadRelease::Word)?;
-        // Some file systems ignore letter case.
+        // The names must differ in more than letter case, because some file systems ignore case.
         let names = Vec::from_iter(self.files().map(|it| it.name.as_str().to_lowercase()));
         let bytes = self.files().map(|it| it.bytes).fold(0, u64::saturating_add);
-        let are_files = !self.artifacts.is_empty()
+        let has_valid_files = !self.artifacts.is_empty()
             && is_set(&names, RELEASE_LISTED_MAX)
             && self.files().all(|it| it.bytes > 0)
             && bytes <= RELEASE_BYTES_MAX;
-        ensure(are_files, BadRelease::Files)
+        ensure(has_valid_files, BadRelease::Files)
     }
 
+    /// The hosts, the realm and the repository that the release uses. Its brief must list them all.
     fn places(&self) -> impl Iterator<Item = &Name> {
         self.terms.hosts.iter().chain([&self.terms.realm, &self.terms.branch.repository])
     }
 
-    /// The mission that promotes this candidate. After the deadline of a step the journal calls a founder.
+    /// Builds the brief of the mission that promotes this candidate, first to canary and then to stable. If a step
+    /// takes longer than `deadline_seconds`, the journal calls a founder.
     pub fn brief(&self, agent: SubjectId, deadline_seconds: Option<u64>) -> BriefV1 {
         let title = format!("{} {}", self.terms.name, self.version);
         let step = |phase, channel: ReleaseChannel| ContractV1 {
@@ -543,6 +557,8 @@ impl BriefV1 {
         self.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
     }
 
+    /// If the mission is a release, checks its manifest, its places, and that its steps promote this one manifest first
+    /// to canary and then to stable. Every other mission passes.
     pub(super) fn check_release(&self) -> Result<(), BadRelease> {
         let Some(manifest) = self.manifest() else {
             return Ok(());
@@ -553,13 +569,13 @@ impl BriefV1 {
             let is_same = step.terms.release_optional.as_deref()? == manifest;
             Some(step.channel().filter(|_| is_same).and_then(|it| manifest.terms.channel_of(&it)))
         });
-        let are_steps = channels.eq(ReleaseChannel::ALL.iter().copied().map(Some));
-        ensure(are_steps && manifest.places().all(|it| self.places.contains(it)), BadRelease::Steps)
+        let promotes_in_order = channels.eq(ReleaseChannel::ALL.iter().copied().map(Some));
+        ensure(promotes_in_order && manifest.places().all(|it| self.places.contains(it)), BadRelease::Steps)
     }
 }
 
 impl ContractV1 {
-    /// The channel that must get the candidate, if a promotion proves the contract.
+    /// The resource of the channel to which this step promotes the candidate. `None` if the step is not a promotion.
     pub fn channel(&self) -> Option<ExternalResource> {
         let is_promotion = self.method == ProofMethod::Landing && self.terms.release_optional.is_some();
         is_promotion.then(|| ExternalResource { realm: self.place.clone(), path: self.target.clone() })

@@ -1,7 +1,10 @@
-//! What a call says about its repeats.
+//! How a guarded call states whether it may be repeated.
 //!
-//! Released programs build calls, so a call cannot get new members. From feature level 11 on, it has *marks*: arguments
-//! with names that no definition can use. Earlier levels refuse these names.
+//! A *repeat* is a call that is the same as an earlier call. The definition of an action, which its effector holds, has
+//! a rule about repeats. Each call carries a copy of that rule, so that the journal can enforce it.
+//!
+//! Released programs build calls, so a call cannot get new members. From feature level 11 on, it therefore carries the
+//! rule in *marks*: arguments with names that no definition can use. Earlier levels refuse these names.
 
 use super::base::Text;
 use super::call::{CallArgumentV1, CallPayload, CallV1};
@@ -9,7 +12,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::limits::CALL_MEMORY_SECONDS_MAX;
 
-/// How each mark's name begins. It sorts before every letter.
+/// The first character of each mark's name. It sorts before every letter, so the marks precede the other arguments.
 const MARK_START: char = '!';
 const AGAIN: &str = "!again";
 const IDENTIFIED_BY: &str = "!identified-by";
@@ -19,14 +22,14 @@ const REPEATABLE: &str = "!repeatable";
 /// What the definition of an action says about repeats.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum RepeatRule {
-    /// Nothing. A repeat runs, and persons read of it if they decide.
+    /// The definition states no rule. A repeat runs. If persons decide the call, they are told that it is a repeat.
     #[default]
     Unstated,
     /// A repeat is harmless.
     Repeatable,
     /// The journal refuses a repeat.
     Once {
-        /// How long a call counts after it was done.
+        /// For how long after a call was done the journal refuses its repeats.
         within_seconds: u64,
         /// The names of the arguments and inputs that identify a call, ascending. Empty if all of them do.
         identified_by: Vec<String>,
@@ -34,7 +37,7 @@ pub enum RepeatRule {
 }
 
 impl RepeatRule {
-    /// Milliseconds for which the journal refuses the repeat of a done call. `None` if it refuses none.
+    /// Milliseconds for which the journal refuses the repeat of a done call. `None` if this rule allows repeats.
     pub fn window_ms(&self) -> Option<u64> {
         match self {
             RepeatRule::Once { within_seconds, .. } => Some(within_seconds.saturating_mul(1_000)),
@@ -42,6 +45,7 @@ impl RepeatRule {
         }
     }
 
+    /// The names of the arguments and inputs that identify a call. Empty if all of them do.
     fn identifying_names(&self) -> &[String] {
         match self {
             RepeatRule::Once { identified_by, .. } => identified_by,
@@ -50,7 +54,7 @@ impl RepeatRule {
     }
 
     /// The names and values by which this rule compares calls. An input's value is its digest.
-    fn identifying<'a>(&'a self, call: &'a CallV1) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+    fn identifying_values<'a>(&'a self, call: &'a CallV1) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let names = self.identifying_names();
         let arguments = call.given_arguments().map(|it| (it.name.as_str(), it.value.as_str().as_bytes()));
         let inputs = call.inputs.iter().map(|it| (it.name.as_str(), &it.digest.0[..]));
@@ -61,12 +65,12 @@ impl RepeatRule {
     pub fn are_same(&self, one: &CallPayload, other: &CallPayload) -> bool {
         one.swap.resource.realm == other.swap.resource.realm
             && one.call.action == other.call.action
-            && self.identifying(&one.call).eq(self.identifying(&other.call))
+            && self.identifying_values(&one.call).eq(self.identifying_values(&other.call))
     }
 
     /// A digest that is equal exactly for calls that [are the same](RepeatRule::are_same).
     pub fn identity(&self, payload: &CallPayload) -> Digest {
-        let parts = self.identifying(&payload.call).flat_map(|(name, value)| [name.as_bytes(), value]);
+        let parts = self.identifying_values(&payload.call).flat_map(|(name, value)| [name.as_bytes(), value]);
         let parts = Vec::from_iter(parts.map(|it| Bytes(it.to_vec())));
         let identified = (payload.swap.resource.realm.clone(), payload.call.action.clone(), parts);
         Digest::of_parts(&[b"redlatch/v1/call-identity\0", &identified.to_canonical()])
@@ -103,7 +107,7 @@ impl CallV1 {
         }
     }
 
-    /// The same call with this rule, and with or without the request for a second run.
+    /// Returns a copy of the call whose marks state `rule`. If `is_again` is true, the copy also asks for a second run.
     pub fn with_repeats(&self, rule: &RepeatRule, is_again: bool) -> CallV1 {
         let names = rule.identifying_names();
         let marks = [
@@ -118,19 +122,20 @@ impl CallV1 {
         CallV1 { arguments: marks.chain(self.given_arguments().cloned()).collect(), ..self.clone() }
     }
 
-    /// The call as its action gets it.
+    /// Returns the call without its marks, which is the form that the action receives.
     pub fn without_marks(&self) -> CallV1 {
         self.with_repeats(&RepeatRule::Unstated, false)
     }
 
-    /// Whether the marks have their only spelling, a time within the limit, and only names that the call has.
+    /// Whether the marks are exactly those that `with_repeats` would write, and the rule's time is within the limit.
+    /// The identifying names must also ascend, and each must be the name of an argument or input of the call.
     pub(super) fn has_valid_marks(&self) -> bool {
         let rule = self.repeat_rule();
         let names = rule.identifying_names();
-        let is_known = |name: &String| rule.identifying(self).any(|(it, _)| it == name);
+        let is_in_call = |name: &String| rule.identifying_values(self).any(|(it, _)| it == name);
         *self == self.with_repeats(&rule, self.is_again())
             && rule.window_ms().is_none_or(|it| (1..=CALL_MEMORY_SECONDS_MAX).contains(&(it / 1_000)))
             && names.is_sorted_by(|a, b| a < b)
-            && names.iter().all(is_known)
+            && names.iter().all(is_in_call)
     }
 }

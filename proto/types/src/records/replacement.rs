@@ -1,8 +1,10 @@
-//! What the root states when it replaces lost parties: their old and new keys, and the last kept head.
+//! The *statement* that an act of the root contains when it replaces lost parties. It lists their old and new keys, and
+//! the *kept head*: the last head of the journal that the root knew.
 //!
 //! Released records get no new members, and earlier readers must still follow the act. So the roster stores the
-//! statement at the end of the actuator's added policies: a mark, and then the encoding in pieces of 32 bytes. Every
-//! later roster carries it on, until the next replacement.
+//! statement inside an existing list of digests, the actuator's `added_policies`. After the real policies comes the
+//! entry `MARK`, and then the encoded statement in pieces of 32 bytes. Every later roster keeps the statement, until
+//! the next replacement overwrites it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,9 +19,9 @@ use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{Name, RosterEpoch};
 
-/// The entry before the statement. No policy has this digest.
+/// The list entry that separates the policies from the statement. No policy has this digest.
 const MARK: Digest = Digest(*b"redlatch replacement statement 1");
-/// The byte after the encoding. Zeros fill the last piece.
+/// The byte that marks the end of the encoded statement. Zeros fill the rest of the last piece.
 const END: u8 = 0x80;
 
 words! {
@@ -67,21 +69,21 @@ pub struct ReplacedPartyV1 {
     /// The party's name.
     #[n(1)]
     pub name: Name,
-    /// The keys that count only for earlier leaves. Empty if the name is new.
+    /// The keys before the act. They stay valid only for leaves before the act. Empty if the name is new.
     #[n(2)]
     pub old_keys: Vec<PublicKey>,
-    /// The keys from now on. Empty if the name leaves the roster.
+    /// The keys after the act. Empty if the name leaves the roster.
     #[n(3)]
     pub new_keys: Vec<PublicKey>,
 }
 
 impl PinnedParty {
-    /// The digests of the policies that acts of the root have added.
+    /// The digests of the policies that acts of the root have added: `added_policies` without the statement.
     pub fn later_policies(&self) -> &[Digest] {
         self.added_policies.split(|it| *it == MARK).next().unwrap_or_default()
     }
 
-    /// Allows only this policy.
+    /// Makes `policy` the party's only allowed policy. The added policies are removed, but a stored statement stays.
     pub fn pin_policy(&mut self, policy: Digest) {
         self.policy_digest = policy;
         let count = self.later_policies().len();
@@ -90,8 +92,9 @@ impl PinnedParty {
 }
 
 impl RosterV1 {
-    /// The statement of the latest act that has replaced parties.
+    /// The statement of the latest act that has replaced parties. `None` if the roster stores no readable statement.
     pub fn replacement(&self) -> Option<ReplacementV1> {
+        // Skip the policies and `MARK`.
         let pieces = self.actuator.added_policies.get(self.actuator.later_policies().len() + 1..)?;
         let bytes: Vec<u8> = pieces.iter().flat_map(|it| it.0).collect();
         let end = bytes.iter().rposition(|it| *it == END)?;
@@ -124,6 +127,7 @@ impl RosterV1 {
 
     /// The parties that have other keys than in `before`, ascending by role and name.
     pub fn replaced_since(&self, before: &RosterV1) -> Vec<ReplacedPartyV1> {
+        // For each party, its keys in `before` (side 0) and in this roster (side 1).
         let mut keys: BTreeMap<(PartyRole, &Name), [Vec<PublicKey>; 2]> = BTreeMap::new();
         for (side, roster) in [before, self].into_iter().enumerate() {
             for it in &roster.nodes {
@@ -156,8 +160,9 @@ impl RootActV1 {
         self.roster.replacement().filter(|it| it.roster_epoch == self.roster.roster_epoch)
     }
 
-    /// Adds the statement, unless the act replaces no party. Call this once the act's roster is complete. `before` is the
-    /// roster at the head `kept`. Without a new admission, sentinel and actuator keep their previous one.
+    /// Stores the statement in the act's roster, unless the act changes neither a party's keys nor the admission of the
+    /// sentinel or actuator. Call this once the act's roster is complete. `before` is the roster at the head `kept`.
+    /// `sentinel` and `actuator` are the new admissions of these parties, and `None` keeps the previous admission.
     pub fn name_replacement(
         &mut self,
         before: &RosterV1,

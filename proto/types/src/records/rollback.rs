@@ -43,7 +43,7 @@ pub struct RollbackOrderV1 {
     /// The intent of that transaction. It binds the plan.
     #[n(5)]
     pub intent_digest: IntentDigest,
-    /// The subject that undoes the effect: the one that made it.
+    /// The executor that made the effect, and must undo it.
     #[n(6)]
     pub executor_subject_id: SubjectId,
     /// The plan.
@@ -61,8 +61,8 @@ pub struct RollbackOrderV1 {
 }
 
 impl RollbackOrderV1 {
-    /// The order that follows from a stop's marker and a committed intent. `None` if the action
-    /// took effect inside the journal, because there is no executor then.
+    /// Builds the order by which `stop` undoes the effect of `intent`, whose commit marker is `committed`. Returns
+    /// `None` if the action took effect inside the journal, because such an action has no executor.
     pub fn of(
         stop: &SafetyMarkerV1,
         committed: &CommitMarkerV1,
@@ -84,7 +84,8 @@ impl RollbackOrderV1 {
         })
     }
 
-    /// The order's `transaction_id`. One stop undoes an effect only once.
+    /// Derives the order's `transaction_id` from the transactions of the stop and of the effect. So one stop has only
+    /// one rollback transaction for each effect.
     fn id_of(stop: &TransactionId, compensates: &TransactionId) -> TransactionId {
         TransactionId(Digest::of_parts(&[b"redlatch/v1/rollback-id\0", &stop.0.0, &compensates.0.0]))
     }
@@ -110,13 +111,16 @@ impl RollbackOrderV1 {
         Some((Bytes(hex::decode(old).ok()?), Bytes(hex::decode(new).ok()?)))
     }
 
-    /// Digest of the order. The executor's answer names it instead of a claim.
+    /// Digest of the order. The executor's answer contains this digest where other outcomes contain that of a claim.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
 
-    /// Whether `outcome` can be true if the resource is at `head`. The effect is undone exactly if
-    /// the resource has its old head. After a revert only the executor knows the files of the head.
+    /// Whether the executor's `outcome` is consistent with the resource being at `head`.
+    ///
+    /// Normally the effect is undone exactly if the resource has its old head again. A revert instead adds a commit
+    /// with the old files, and only the executor can see which files a commit has. So after a revert, `Done` only needs
+    /// a head of the right length that differs from the undone commit.
     pub fn admits(&self, outcome: OutcomeKind, head: &Bytes) -> bool {
         match outcome {
             OutcomeKind::Done if self.plan == RollbackPlan::Revert && !self.old.0.is_empty() => {

@@ -1,4 +1,5 @@
-//! Acts of the offline root key, and statements of nodes that need no decision.
+//! Acts of the offline root key, including the act of a recovery. Also the two statements that a node signs itself and
+//! that need no decision: the feature level that it supports, and its return after a lost disk.
 
 use minicbor::{Decode, Encode};
 
@@ -11,7 +12,7 @@ use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{HumanKeyId, Name, NodeId, OutboxEpoch, RosterEpoch};
 use crate::sign::Envelope;
 
-/// The offline root key replaces what the safety kernel pins: a lost sentinel, actuator or root
+/// An act by which the root replaces what the safety kernel pins: a lost sentinel, actuator or root
 /// key, or the allowed builds. It can also replace the keys of persons. The act raises the organism
 /// epoch, leaves everything frozen and gives no grant. An act that only adds builds or repositories
 /// freezes nothing and keeps the epoch. Signed with the root key in force.
@@ -27,11 +28,11 @@ pub struct RootActV1 {
     /// The new kernel.
     #[n(2)]
     pub kernel: SafetyKernelV1,
-    /// The new roster. It has the parties that the new pins name, and any replaced node or
+    /// The new roster. It contains the parties that the new kernel pins, and the successor of each replaced node or
     /// verifier.
     #[n(3)]
     pub roster: RosterV1,
-    /// Last known outbox root of the old sentinel, if the sentinel is replaced.
+    /// Last known root hash of the old sentinel's outbox, if the sentinel is replaced.
     #[n(4)]
     pub old_outbox_root_optional: Option<Digest>,
     /// The reason, for people.
@@ -41,7 +42,7 @@ pub struct RootActV1 {
     /// [`crate::limits::APPROVAL_LEVEL`] cannot read it.
     #[n(6)]
     pub persons_optional: Option<ReplacedPersonsV1>,
-    /// Longer lists of builds. If the act adds builds or policies, the journal accepts no other
+    /// Lists of allowed builds that the act extends. If the act adds builds or policies, the journal accepts no other
     /// change in it. Not encoded if empty. Builds below [`crate::limits::APPROVAL_LEVEL`] cannot
     /// read it.
     #[n(7)]
@@ -52,14 +53,14 @@ pub struct RootActV1 {
     #[n(8)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub added_policies: Vec<AddedPinV1>,
-    /// Begins a new history from a backup. A running journal refuses such an act: only the restored
-    /// store of a node begins with it. Not encoded if absent. Builds that know no recovery cannot
-    /// read it.
+    /// Present if the act is a recovery, which begins a new history from a backup. A running journal refuses such an
+    /// act, so it takes effect only in the restored store of a node. Not encoded if absent. Builds that do not support
+    /// recoveries cannot read it.
     #[n(9)]
     pub recovery_optional: Option<RecoveryV1>,
 }
 
-/// Size and root of a journal: what nodes and witnesses sign, without the journal's name.
+/// Size and Merkle root of a journal: what nodes and witnesses sign, without the journal's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct JournalHeadV1 {
@@ -71,12 +72,12 @@ pub struct JournalHeadV1 {
     pub root: Digest,
 }
 
-/// How a journal goes on after its nodes have lost it. The new history keeps the leaves of a
-/// backup, and this act is its next leaf.
+/// How a journal continues after its nodes have lost it. The new history keeps the leaves of a
+/// backup, and the act with this record is its next leaf.
 ///
-/// Leaves after the backup are lost, with the numbers that they issued. No leaf raises a number by
-/// more than one, so the count of the lost leaves limits the numbers too. All numbers go on after
-/// [`last_number`](Self::last_number), and so no marker, epoch or act has the number of a lost one.
+/// The leaves after the backup are lost. They may have issued numbers for markers, epochs and acts, and these numbers
+/// must not be used again. No leaf raises a counter by more than one, so the count of lost leaves limits how far a
+/// counter has risen. All counters continue after [`last_number`](Self::last_number), which is above that limit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RecoveryV1 {
@@ -90,27 +91,26 @@ pub struct RecoveryV1 {
     /// `kept`, leaves are lost.
     #[n(2)]
     pub last_seen: JournalHeadV1,
-    /// A number that the earlier history has never reached. At least half of the numbers up to it
-    /// are free, for lost leaves that no party has reported. The act's own number and its roster
-    /// have the next one.
+    /// A number that no counter of the earlier history has reached. At least half of the numbers up to it are a margin
+    /// for lost leaves that no party has reported. The act and its roster both get the number `last_number + 1`.
     #[n(3)]
     pub last_number: u64,
     /// Number of the last known entry in the outbox of the roster's sentinel. 0 for a new sentinel.
     #[n(4)]
     pub outbox_epoch: OutboxEpoch,
-    /// Outbox root after that entry.
+    /// Root hash of the outbox after that entry.
     #[n(5)]
     pub outbox_root: Digest,
     /// Number of acts of the root before this one.
     #[n(6)]
     pub root_acts: u64,
-    /// Acts of the root that the backup lacks, in order: earlier recoveries too. They count as if
-    /// the journal had them, so a replaced root key stays replaced. If a survivor has the leaf of
-    /// an act, readers still need it here, because its proof is lost.
+    /// The acts of the root that the backup lacks, in order, including earlier recoveries. They apply as if the journal
+    /// contained them, so a replaced root key stays replaced. An act is listed even if a surviving party has its leaf,
+    /// because the proof that readers need for that leaf is lost.
     #[n(7)]
     pub earlier_acts: Vec<Envelope>,
-    /// Subjects that were revoked or got a new key after the kept leaves. One without
-    /// `revoked_at_optional` gets the key that is named here.
+    /// Subjects that were revoked or got a new key after the kept leaves. A subject without
+    /// `revoked_at_optional` gets the key in its entry.
     #[n(8)]
     pub subjects: Vec<ClientIdentityV1>,
     /// Approval keys that were revoked after the kept leaves.
@@ -126,10 +126,10 @@ pub struct AddedPinV1 {
     /// Name of the sentinel or actuator in the roster.
     #[n(0)]
     pub party: Name,
-    /// The latest text in the roster before the act.
+    /// The latest list or policy that the roster pins before the act.
     #[n(1)]
     pub earlier: Bytes,
-    /// The new text, with every build or repository of the earlier one.
+    /// The new list or policy. It contains every build or repository of `earlier`.
     #[n(2)]
     pub later: Bytes,
 }
@@ -138,7 +138,7 @@ pub struct AddedPinV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReplacedPersonsV1 {
-    /// Subjects of persons, of kind `human` or `operator`. Each is new, or replaces the subject with
+    /// The persons' subjects, of kind `human` or `operator`. Each is new, or replaces the subject with
     /// the same name. All other subjects stay.
     #[n(0)]
     pub subjects: Vec<ClientIdentityV1>,
@@ -149,7 +149,7 @@ pub struct ReplacedPersonsV1 {
 
 impl RootActV1 {
     /// Whether the act replaces the sentinel, so that a new chain of REDs begins. The journal
-    /// accepts an act only if this agrees with the sentinel's key in the new roster.
+    /// accepts an act only if this is true exactly when the new roster changes the sentinel's key.
     pub fn replaces_sentinel(&self) -> bool {
         self.old_outbox_root_optional.is_some()
     }
@@ -186,7 +186,8 @@ pub struct RejoinV1 {
     /// Roster in force.
     #[n(1)]
     pub roster_epoch: RosterEpoch,
-    /// Number of the node's latest start. It must be higher than any that its peers have seen.
+    /// Number of the node's latest start. It must be higher than every start number of this node that its peers have
+    /// seen.
     #[n(2)]
     pub incarnation: u64,
     /// The node's record key, which signs this record.

@@ -1,4 +1,7 @@
 //! The roster: nodes, verifiers, sentinel and actuator of an organism, with their keys.
+//!
+//! The roster also pins what these parties may run. A *build* is an executable, identified by its SHA-256. A *policy*
+//! holds the rules by which a party judges or acts.
 
 use minicbor::{Decode, Encode};
 
@@ -32,7 +35,8 @@ pub struct RosterNode {
     /// Whether the node counts for majorities.
     #[n(2)]
     pub seat: Seat,
-    /// Signs checkpoints as the log. The name of its vkey is the journal's origin.
+    /// Signs checkpoints in the name of the journal. In text form (a vkey), the key has the journal's origin as its
+    /// name.
     #[n(3)]
     pub log_key: PublicKey,
     /// Cosigns heads (C2SP cosignature, type 0x04).
@@ -44,7 +48,7 @@ pub struct RosterNode {
     /// Its TLS key and addresses. `None` if only the configurations have them.
     #[n(6)]
     pub admission_optional: Option<Box<AdmissionV1>>,
-    /// The steps of its joining that are decided and not made yet.
+    /// For a joining node, the steps that persons have decided and that are still pending.
     #[n(7)]
     pub joining_optional: Option<JoiningV1>,
 }
@@ -96,8 +100,8 @@ pub struct PinnedParty {
     #[n(3)]
     pub policy_digest: Digest,
     /// Digests of further lists of builds that the party may run. Acts of the root added them, and
-    /// each list contains the previous one. Not encoded if empty, so that the bytes are those that
-    /// builds below [`crate::limits::APPROVAL_LEVEL`] read and write.
+    /// each list contains the previous one. Not encoded if empty, so that the encoding stays the
+    /// same as in builds below [`crate::limits::APPROVAL_LEVEL`].
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub added_builds: Vec<Digest>,
@@ -115,9 +119,9 @@ impl PinnedParty {
         PinnedParty { name, key, builds_digest, policy_digest, added_builds: Vec::new(), added_policies: Vec::new() }
     }
 
-    /// One digest over name, key, first list of builds and policy. Kernel, verdicts and safety
-    /// attempts name it. Added builds and policies do not change it, so everything that names it
-    /// stays valid.
+    /// One digest over name, key, first list of builds and policy. The kernel, verdicts and safety
+    /// attempts identify the party by this digest. Added builds and policies do not change the digest, so those records
+    /// stay valid.
     pub fn pin_digest(&self) -> Digest {
         use crate::codec::Canonical;
         let pins = PinnedParty { added_builds: Vec::new(), added_policies: Vec::new(), ..self.clone() };
@@ -160,7 +164,7 @@ pub struct RosterV1 {
     pub builds: BuildsV1,
 }
 
-/// The builds that the parties should run. Another build raises an alarm, unless the list is empty.
+/// The builds that the parties should run. A build that is not in its list raises an alarm, unless the list is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BuildsV1 {
@@ -205,8 +209,8 @@ impl RosterV1 {
             || self.verifiers.iter().any(|it| it.verifier_id.as_str() == name)
     }
 
-    /// Whether a node or verifier has a field that builds below [`crate::limits::ADMISSION_LEVEL`]
-    /// cannot read.
+    /// Whether a node or verifier has an admission, or a node is joining. Builds below
+    /// [`crate::limits::ADMISSION_LEVEL`] cannot read these fields.
     pub fn has_admissions(&self) -> bool {
         let is_admitted = |it: &RosterNode| it.admission_optional.is_some() || it.joining_optional.is_some();
         self.nodes.iter().any(is_admitted) || self.verifiers.iter().any(|it| it.admission_optional.is_some())

@@ -1,4 +1,9 @@
-//! What workers, reviewers and panels sign, and what the journal records about them. A *run* is one attempt at a landing.
+//! What workers, reviewers and panels sign, and what the journal records about them. A *run* is one attempt of a worker
+//! at a mission's step that ends in a landing.
+//!
+//! Workers, reviewers and the agents of a panel are *services*. A service starts a *program*, such as a coding agent,
+//! that does the actual work. A *fallback* is a worker that takes over from another worker. A *branch* is an extra step
+//! of the mission, not a git branch. A service signs a `RunActV1`, and the journal records a `RunChange`.
 //!
 //! ```text
 //!   judging ─▶ dispatching ─▶ executing ─▶ gate ─▶ review ─▶ merge wait ─▶ landed
@@ -18,7 +23,7 @@ use crate::ids::{MissionNumber, SubjectId};
 use crate::sign::Envelope;
 
 words! {
-    /// How far a run is.
+    /// The phase that a run has reached.
     RunPhase {
         /// A panel judges the task, before the first dispatch.
         1 Judging "judging",
@@ -58,7 +63,7 @@ words! {
         5 ForbiddenPath "forbidden_path",
         /// The worker has lost the program, for example in a restart.
         6 Lost "lost",
-        /// The authority has refused the landing.
+        /// The authority that decides the landing has refused it.
         7 Refused "refused",
         /// The worker has missed its heartbeats, and a fallback has taken over.
         8 Silent "silent",
@@ -76,7 +81,7 @@ words! {
         14 StaleScope "stale_scope",
         /// A RED or a freeze covers the run.
         15 Stopped "stopped",
-        /// A branch, a rollback, a recovery, a close or another agent has taken the run's position.
+        /// The mission has moved on without the run: by a branch, a rollback, a recovery, a close or a change of agent.
         16 Interrupted "interrupted",
         /// The budget does not cover the next call to a provider.
         17 OverBudget "over_budget",
@@ -86,7 +91,8 @@ words! {
 }
 
 words! {
-    /// Why the journal calls a founder. The word is the cause of the branch.
+    /// Why a mission is stuck, so that the journal opens a branch that asks a founder. The variant's word becomes the
+    /// cause of that branch.
     Stall {
         /// The last attempt has failed.
         1 Attempts "attempts",
@@ -100,7 +106,7 @@ words! {
         5 Unanswered "unanswered",
         /// Persons have removed a confirmed check, or all confirmed workers or reviewers.
         6 Terms "terms",
-        /// A step after the work does not hold.
+        /// The proof of a step after the work has failed.
         7 FailedStep "failed-step",
         /// A worker has not reported that its checkout and processes are gone.
         8 Cleanup "cleanup",
@@ -126,7 +132,7 @@ words! {
 }
 
 words! {
-    /// What a worker or reviewer has to do for a mission. The first one is the most urgent.
+    /// What a worker or reviewer has to do for a mission. The most urgent duty is listed first.
     DutyKind {
         /// Show that the checkout and the processes of a run are gone.
         1 Clean "clean",
@@ -140,7 +146,7 @@ words! {
         5 Land "land",
         /// Seal an answer in a panel.
         6 Seal "seal",
-        /// Show the sealed answer.
+        /// Reveal the sealed answer.
         7 Reveal "reveal",
         /// Choose or combine the answers of a panel.
         8 Choose "choose",
@@ -156,14 +162,14 @@ words! {
 }
 
 impl Stall {
-    /// Digest of the question. A founder's answer signs it.
+    /// The digest that identifies the question to the founder. The founder signs it as part of the answer.
     pub fn digest(self) -> Digest {
         Digest::of_parts(&[b"redlatch/v1/mission-stall\0", self.word().as_bytes()])
     }
 }
 
 impl DutyKind {
-    /// Whether a program or a model must give a verdict for it.
+    /// Whether a program or a model must give a verdict for this duty.
     pub fn gives_verdict(self) -> bool {
         matches!(self, DutyKind::Review | DutyKind::Seal | DutyKind::Choose)
     }
@@ -200,7 +206,8 @@ pub struct ReviewV1 {
 }
 
 impl ReviewV1 {
-    /// What a member of a panel records before any answer is shown. No other member can reuse it.
+    /// Computes the seal of this answer: the hash that a member of a panel records before any answer is revealed. The
+    /// hash covers the author, so no other member can reuse it.
     pub fn seal(&self, panel: &Digest, author: &SubjectId, salt: &Digest) -> Digest {
         let sealed = (*panel, author.clone(), *salt, self.clone()).to_canonical();
         Digest::of_parts(&[b"redlatch/v1/panel-seal\0", &sealed])
@@ -228,10 +235,11 @@ pub struct DebriefV1 {
     pub log_optional: Option<Digest>,
 }
 
-/// An act about a run or a panel. The command names their id in place of the mission's head, which other events move.
+/// An act of a service in a run or a panel. Its command contains the id of the run or panel in place of the mission's
+/// head, because other events may move that head in the meantime.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum RunActV1 {
-    /// The worker has the execution id on its disk, and starts from this commit.
+    /// The worker has stored the run's id (the execution id) on its disk, and starts from this commit.
     #[n(1)]
     Start(#[n(0)] Bytes),
     /// The worker has made this commit.
@@ -252,20 +260,20 @@ pub enum RunActV1 {
     /// A member of a panel records [`ReviewV1::seal`].
     #[n(7)]
     Seal(#[n(0)] Digest),
-    /// A member of a panel shows its answer, with the salt.
+    /// A member of a panel reveals its answer, with the salt of its seal.
     #[n(8)]
     Reveal(#[n(0)] ReviewV1, #[n(1)] Digest),
     /// The chair of a panel decides.
     #[n(9)]
     Choose(#[n(0)] ReviewV1),
-    /// A service reserves budget or names a host, before its proxy acts.
+    /// A service reserves budget or reports a host, before its proxy forwards the program's request.
     #[n(10)]
     Reserve(#[n(0)] MeterV1),
     /// A service reports the totals of a program that has ended.
     #[n(11)]
     Settle(#[n(0)] MeterV1),
-    /// The budget has ended a program, which needed this amount with its next call. From feature level 11 on, 0 says that
-    /// the service's own limit in tokens has ended it.
+    /// A program was ended because the budget was too small. With its next call, it would have needed this amount. From
+    /// feature level 11 on, 0 means that the program has reached the service's own token limit instead.
     #[n(12)]
     OverBudget(#[n(0)] u64),
     /// A reviewer, or an agent in a panel, has failed to answer, for this reason.
@@ -289,12 +297,12 @@ pub struct DispatchV1 {
     /// Number of the attempt at its step or branch.
     #[n(1)]
     pub attempt: u64,
-    /// What it reserves of the budget.
+    /// The amount of the mission's budget that the run reserves.
     #[n(2)]
     pub cost: u64,
 }
 
-/// Everything that a worker or a panel is told. The texts are in the leaves that it names.
+/// Everything that a worker or a panel is told. The packet only refers to the texts, which are in the journal's leaves.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PacketV1 {
@@ -307,10 +315,10 @@ pub struct PacketV1 {
     /// The commit on which the work begins. Empty for a panel.
     #[n(2)]
     pub base: Bytes,
-    /// Earlier findings, plans, debriefs and the carry-forward: mission and number of each event.
+    /// The events with earlier findings, plans, debriefs and the carry-forward, each as its mission and event number.
     #[n(3)]
     pub sources: Vec<(MissionNumber, u64)>,
-    /// The boundary version and the contract version of the repository. `None` for a panel.
+    /// The boundary version and the contract version of the repository's blocks. `None` for a panel.
     #[n(4)]
     pub block_versions_optional: Option<(u64, u64)>,
 }
@@ -334,7 +342,7 @@ pub enum RunChange {
     /// The run has this commit as its one result.
     #[n(3)]
     Delivered(#[n(0)] Bytes),
-    /// All named checks have passed, by the receipts with these digests.
+    /// All named checks have passed. Contains the digests of their receipts.
     #[n(4)]
     Checked(#[n(0)] Vec<Digest>),
     /// This reviewer has approved the commit.
@@ -352,10 +360,10 @@ pub enum RunChange {
     /// This member has recorded this seal.
     #[n(9)]
     Sealed(#[n(0)] SubjectId, #[n(1)] Digest),
-    /// No more seals are accepted, so the answers may be shown.
+    /// No more seals are accepted, so the answers may be revealed.
     #[n(10)]
     SealsClosed,
-    /// This member has shown its answer.
+    /// This member has revealed its answer.
     #[n(11)]
     Revealed(#[n(0)] SubjectId),
     /// The chair may decide on the answers in the events with these numbers.
@@ -370,7 +378,8 @@ pub enum RunChange {
     /// The program of this service has ended. Its cost replaces its reservation.
     #[n(15)]
     Settled(#[n(0)] SubjectId, #[n(1)] MeterV1),
-    /// The budget has ended the program of this service, which needed this amount. 0: its limit in tokens has ended it.
+    /// The program of this service was ended, because it needed this amount and the budget was too small. 0 means that
+    /// the program has reached the service's own token limit instead.
     #[n(16)]
     OverBudget(#[n(0)] SubjectId, #[n(1)] u64),
     /// This service has used one try without a verdict.
@@ -382,7 +391,7 @@ pub enum RunChange {
     /// This required worker has used one try, and is not ready.
     #[n(19)]
     Unready(#[n(0)] SubjectId),
-    /// This founder lets the mission open without the missing proofs of its workers.
+    /// This founder lets the mission open, although required workers have not proven their readiness.
     #[n(20)]
     ReadinessWaived(#[n(0)] SubjectId),
 }
@@ -414,7 +423,7 @@ impl RunChange {
         }
     }
 
-    /// Whether it begins work, so that a RED prevents it.
+    /// Whether this change begins work. A RED prevents such a change.
     pub fn is_positive(&self) -> bool {
         matches!(self, RunChange::Dispatched(_) | RunChange::Started(_) | RunChange::PanelOpened(_))
     }

@@ -5,7 +5,9 @@
 //!       ─▶ capability, signed by the actuator ─▶ marker: the stop is committed
 //! ```
 //!
-//! The *mandate* says exactly what a latch stops. A failed attempt is followed by another one.
+//! The *mandate* says exactly what a latch stops. Its *verbs*, such as freeze, revoke and rollback, are all *negative*:
+//! they cannot permit anything. An *attempt* (`SafetyActionIntentV1`) is the actuator's request to carry out the
+//! mandate. If an attempt fails, the actuator makes a new attempt, which is called a *rebase*.
 
 use minicbor::{Decode, Encode};
 
@@ -28,7 +30,7 @@ pub struct RedLatchReceiptV1 {
     /// Number of the RED in the sentinel's outbox.
     #[n(1)]
     pub sentinel_outbox_epoch: OutboxEpoch,
-    /// Outbox root after the RED.
+    /// Root hash of the sentinel's outbox after the RED.
     #[n(2)]
     pub sentinel_outbox_root_digest: Digest,
     /// Digest of the RED's verdict.
@@ -55,7 +57,7 @@ pub struct RedLatchReceiptV1 {
 }
 
 impl RedLatchReceiptV1 {
-    /// The digest that safety attempts name.
+    /// The digest by which attempts refer to this latch.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
@@ -306,8 +308,9 @@ impl SafetyMarkerV1 {
         TransactionId(Digest::of_parts(&[b"redlatch/v1/safety-transaction-id\0", &capability.0.0]))
     }
 
-    /// Whether the fields that every safety marker must have are correct: the variant, the missing
-    /// decision, the transaction's id, and the next epoch and the time according to the snapshot.
+    /// Whether the marker is consistent in itself. Its two constant fields must have their fixed values, and its
+    /// transaction id must follow from the capability. Its old epoch and its time must match `authorization_snapshot`,
+    /// and its new epoch must be the next one.
     pub fn is_sound(&self) -> bool {
         self.transaction_variant == TransactionVariant::SafetyKernel
             && self.positive_authority_decision_forbidden

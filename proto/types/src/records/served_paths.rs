@@ -1,4 +1,5 @@
-//! Served paths: the files of a repository that the brain's service may read and show.
+//! Served paths: the files of a repository that the brain's service may read and show. The constitution lists
+//! them for each repository.
 
 use minicbor::{Decode, Encode};
 
@@ -9,7 +10,7 @@ use crate::ids::Name;
 use crate::limits::{SERVED_BYTES_MAX, SERVED_PATHS_MAX};
 use crate::pattern::Pattern;
 
-/// The served paths of one repository. The brain serves nothing of a repository without this record.
+/// The served paths of one repository. If a repository has no such record, the brain serves none of its files.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ServedPathsV1 {
@@ -30,17 +31,17 @@ pub enum BadServedPaths {
     /// A repository has no pattern, or too many.
     #[error("{0} needs 1 to {SERVED_PATHS_MAX} served paths")]
     Count(Name),
-    /// The repositories do not ascend.
+    /// The repositories are not in ascending order, or one is listed twice.
     #[error("the served paths must list each repository once, in ascending order")]
     Order,
-    /// An amendment could no longer contain them.
+    /// The served paths are too large to fit into an amendment of the constitution.
     #[error("the served paths of all repositories together can have {SERVED_BYTES_MAX} bytes")]
     Size,
 }
 
 impl ServedPathsV1 {
-    /// Tells whether a path matches a pattern, or lies in a folder that does. Letter case counts. A pattern that cannot
-    /// be read matches nothing.
+    /// Returns a function that tells whether a path is served: the path, or a folder above it, matches a pattern.
+    /// Matching is case-sensitive. An invalid pattern matches nothing.
     pub fn matcher(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let texts = self.paths.iter();
         let texts = texts.flat_map(|it| [format!("{it}/**"), it.to_string()]);
@@ -50,7 +51,7 @@ impl ServedPathsV1 {
 }
 
 impl ConstitutionV1 {
-    /// The served paths of a repository. `None` permits nothing.
+    /// The served paths of a repository. `None` means that no file of the repository may be served.
     pub fn served_in(&self, repository: &Name) -> Option<&ServedPathsV1> {
         let mut all = self.served_paths.iter();
         all.find(|it| it.repository == *repository)

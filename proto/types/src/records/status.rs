@@ -1,5 +1,6 @@
-//! The signed status: one node's fresh answer whether a stop covers an intent, and whether its
-//! effect may be made. A *read point* makes the answer linearizable.
+//! The signed status: one node's fresh answer whether a stop covers an intent, and whether the intent's effect may be
+//! made. Before the node answers, it waits for a *read point*: it must have applied everything that was committed when
+//! the call began. This makes the answer linearizable.
 
 use std::fmt;
 
@@ -13,9 +14,9 @@ use crate::ids::{
 };
 
 words! {
-    /// Whether anything positive may happen in the requested scope.
+    /// Whether a stop covers the requested scope. Actions are permitted only in a free scope.
     ScopeState {
-        /// At the read point, nothing in the scope is latched, frozen or held.
+        /// At the read point, the scope is neither latched nor frozen, and no RED for it waits for its latch.
         1 Free "free",
         /// A RED is latched in the scope.
         2 Latched "latched",

@@ -1,5 +1,9 @@
-//! The terms of a step that runs by itself: who works, who reviews, who advises, and until when. The confirmation of a
-//! mission freezes them.
+//! The terms of a mission's step that services carry out: who works, who reviews, who advises, and until when. The
+//! terms cannot change once persons have confirmed the mission.
+//!
+//! A *service* is a worker, a reviewer or an agent of a panel. It starts a *program*, such as a coding agent, that does
+//! the actual work. A *seat* is a role of services in the step. The step's *contract* says what the step must prove,
+//! and the mission's *places* are the repositories and hosts that it may use.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +17,7 @@ use crate::ids::{Name, SubjectId};
 use crate::limits::{CHECK_SECONDS_MAX, MISSION_LISTED_MAX, RUN_ATTEMPTS_MAX, RUN_PARTIES_MAX};
 use crate::pattern::Pattern;
 
-/// The optional terms of a step or branch.
+/// The optional terms of a mission's step, or of a branch (an extra step).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct StepTermsV1 {
@@ -26,14 +30,14 @@ pub struct StepTermsV1 {
     /// How long the step may take before the journal calls a founder.
     #[n(2)]
     pub deadline_seconds_optional: Option<u64>,
-    /// The candidate that the step promotes. Its target is then a channel, and no ref.
+    /// The release candidate that the step promotes. The step's target is then a channel instead of a ref.
     #[n(3)]
     pub release_optional: Option<Box<ManifestV1>>,
-    /// What the programs may reach. Not encoded if empty, as it is below feature level 10.
+    /// What the programs may reach. Not encoded if empty. Always empty below feature level 10.
     #[n(4)]
     #[cbor(skip_if = "AccessV1::is_empty")]
     pub access: AccessV1,
-    /// What is asked of the services in each role. Not encoded if empty, as it is below feature level 10.
+    /// What is asked of the services in each role. Not encoded if empty. Always empty below feature level 10.
     #[n(5)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub seats: Vec<SeatTermsV1>,
@@ -41,7 +45,7 @@ pub struct StepTermsV1 {
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub required_workers: Vec<SubjectId>,
-    /// The command that prepares a worker's checkout, for that proof and for each run.
+    /// The command that prepares a worker's checkout, before the proof of readiness and before each run.
     #[n(7)]
     pub setup_optional: Option<Text>,
 }
@@ -67,7 +71,7 @@ pub struct SeatTermsV1 {
     /// The role.
     #[n(0)]
     pub role: SeatRole,
-    /// The one member. `None` for all services in the role.
+    /// The member of the panel to which these terms apply. `None` if they apply to all services in the role.
     #[n(1)]
     pub member_optional: Option<SubjectId>,
     /// What the provider must be able to do. [`WorkTermsV1`] has the capabilities of the workers.
@@ -78,8 +82,8 @@ pub struct SeatTermsV1 {
     pub instruction: Text,
 }
 
-/// What persons permit the programs of a step, and what they rely on. A service refuses a duty if it is listed here
-/// for something that its configuration does not do.
+/// What the programs of a step may reach, and the limits on which persons rely when they confirm the mission. A service
+/// that is listed as `confined` or `priced` refuses its duty if its configuration does not enforce that limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AccessV1 {
@@ -98,7 +102,7 @@ pub struct AccessV1 {
 }
 
 impl AccessV1 {
-    /// Whether it says nothing.
+    /// Whether all lists are empty and fetch tools are not permitted.
     pub fn is_empty(&self) -> bool {
         *self == AccessV1::default()
     }
@@ -108,7 +112,7 @@ impl AccessV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct WorkTermsV1 {
-    /// The ref of the contract.
+    /// The ref on which the work lands. It is the target of the step's contract.
     #[n(0)]
     pub branch: GitRef,
     /// The first worker, and then its fallbacks.
@@ -126,7 +130,7 @@ pub struct WorkTermsV1 {
     /// How many runs start before the journal calls a founder.
     #[n(5)]
     pub attempts: u64,
-    /// What each run reserves of the mission's budget.
+    /// The amount of the mission's budget that each run reserves.
     #[n(6)]
     pub cost: u64,
     /// How long the program of a worker or reviewer may run.
@@ -140,7 +144,7 @@ pub struct WorkTermsV1 {
     pub hosts: Vec<Name>,
 }
 
-/// Several agents answer one question, and another one decides.
+/// The terms of a panel: several agents answer one question, and another agent, the chair, decides.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PanelTermsV1 {
@@ -161,16 +165,16 @@ pub struct PanelTermsV1 {
     pub repository: Name,
 }
 
-/// Why a step cannot have these terms.
+/// Why a step cannot have these terms. Where the comment of a variant is a field's name, that field is at fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadTerms {
-    /// The step has another method, ref or place.
+    /// The step's method, ref or place does not fit the terms of the work or panel.
     #[error("work needs a landing step, and work and panel must be about the step's place")]
     Target,
-    /// The step is about readiness.
+    /// The step is a readiness step, which can have no terms.
     #[error("a readiness step can have no work, panel or deadline")]
     Readiness,
-    /// The task of the contract.
+    /// The contract gives the workers no task.
     #[error("work must say what to do")]
     Task,
     /// `workers`.
@@ -215,12 +219,12 @@ pub(super) fn ensure<E>(holds: bool, fault: E) -> Result<(), E> {
 }
 
 impl StepTermsV1 {
-    /// Whether there are no terms, as in every contract below feature level 9.
+    /// Whether no term is set. This is always true below feature level 9.
     pub fn is_empty(&self) -> bool {
         *self == StepTermsV1::default()
     }
 
-    /// Checks the terms of a mission with these places.
+    /// Checks the terms. `places` are the places of the mission, which must include every host in the terms.
     pub(super) fn check(&self, places: &[Name]) -> Result<(), BadTerms> {
         let check_programs = |seconds: u64, hosts: &[Name]| {
             ensure((1..=CHECK_SECONDS_MAX).contains(&seconds), BadTerms::TimeLimit)?;
@@ -246,6 +250,7 @@ impl StepTermsV1 {
         ensure(self.deadline_seconds_optional != Some(0), BadTerms::Deadline)
     }
 
+    /// Whether each seat, each required worker and the setup belong to work or a panel that this step has.
     fn has_valid_seats(&self) -> bool {
         let work = self.work_optional.as_deref();
         let panel = self.panel_optional.as_deref();
@@ -264,14 +269,16 @@ impl StepTermsV1 {
         !self.seats.is_empty() || !self.required_workers.is_empty() || self.setup_optional.is_some()
     }
 
-    /// The seats of workers and reviewers. A delegation keeps them.
+    /// The seats of workers and reviewers. A delegation, which hands part of the work to other workers, must have the
+    /// same seats.
     pub fn work_seats(&self) -> Vec<SeatTermsV1> {
         self.seats.iter().filter(|it| matches!(it.role, SeatRole::Worker | SeatRole::Reviewer)).cloned().collect()
     }
 }
 
 impl WorkTermsV1 {
-    /// The first of `paths` that may not change. A pattern also permits everything in a folder that it matches.
+    /// Returns the first of `paths` that the worker may not change, or `None` if all are permitted. A pattern that
+    /// matches a folder permits everything in that folder.
     pub fn first_forbidden<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
         let texts = self.paths.iter().flat_map(|it| [it.to_string(), format!("{it}/**")]);
         let patterns: Vec<_> = texts.filter_map(|it| Pattern::new(&it).ok()).collect();
@@ -284,8 +291,10 @@ impl WorkTermsV1 {
         later.chain(self.workers.iter().take_while(move |it| *it != worker))
     }
 
-    /// Whether `part` has fewer workers, paths and attempts than these terms, and is otherwise the same.
+    /// Whether `part` is strictly narrower than these terms, as the terms of a delegation must be. It must have fewer
+    /// attempts, only some of the workers and only some of the paths, and be otherwise the same.
     pub fn includes(&self, part: &WorkTermsV1) -> bool {
+        // Overwrite the three fields that may differ, so that `==` compares all other fields.
         let widened = WorkTermsV1 {
             workers: self.workers.clone(),
             paths: self.paths.clone(),
@@ -300,10 +309,12 @@ impl WorkTermsV1 {
             && !part.covers_paths_of(self)
     }
 
-    /// Whether each pattern of `other` begins with one of these. Patterns that overlap in another way do not count.
+    /// Whether each path pattern of `other` equals a pattern of these terms, or lies in a folder that one of them
+    /// names.
+    /// Only the texts are compared, so patterns that overlap in another way are not recognised. `**` covers everything.
     fn covers_paths_of(&self, other: &WorkTermsV1) -> bool {
         let folder = |it: &Text| format!("{}/", it.as_str().trim_end_matches("/**"));
-        let covers = |own: &Text, it: &Text| own.as_str() == "**" || folder(it).starts_with(&folder(own));
-        other.paths.iter().all(|it| self.paths.iter().any(|own| covers(own, it)))
+        let covers = |outer: &Text, inner: &Text| outer.as_str() == "**" || folder(inner).starts_with(&folder(outer));
+        other.paths.iter().all(|inner| self.paths.iter().any(|outer| covers(outer, inner)))
     }
 }

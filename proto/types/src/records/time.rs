@@ -5,8 +5,8 @@ use minicbor::{Decode, Encode};
 
 use crate::ids::{NodeId, RosterEpoch, TickNumber};
 
-/// The reading of one node's clock. Signed with its record key. It names the previous tick, so it
-/// can be used for only one tick.
+/// The reading of one node's clock. Signed with the node's record key. The reading contains the number of
+/// the previous tick, so it can be used for only one tick.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ClockReadingV1 {

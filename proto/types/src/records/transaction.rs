@@ -1,5 +1,8 @@
 //! Transactions: how a decided intent is carried out. PREPARE reserves the resource, and COMMIT
 //! issues a numbered *marker*, which permits the effect.
+//!
+//! A transaction that carries out a decision is called *positive*. The other kind carries out a stop, and its records
+//! are in `safety.rs`.
 
 use std::fmt;
 
@@ -16,7 +19,7 @@ use crate::ids::{
 };
 
 words! {
-    /// The kind of a transaction. Each has exactly one.
+    /// The kind of a transaction. Each transaction is of exactly one kind.
     TransactionVariant {
         /// Needs a positive decision and a capability that can be used once.
         1 PositiveAuthority "POSITIVE_AUTHORITY",
@@ -29,13 +32,13 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PositiveAuthorityTransactionV1 {
-    /// The common binding set.
+    /// The fields that bind the transaction to its intent.
     #[n(0)]
     pub binding: CommonBindingSet,
     /// Always POSITIVE_AUTHORITY.
     #[n(1)]
     pub transaction_variant: TransactionVariant,
-    /// The authority whose decision the capability was issued from.
+    /// The authority that made the decision from which the capability comes.
     #[n(2)]
     pub capability_kind: AuthorityVariant,
     /// The capability. This PREPARE uses it up.
@@ -135,7 +138,7 @@ pub struct AuthorizationSnapshotV1 {
     /// Highest latch number.
     #[n(5)]
     pub latch_epoch: LatchNumber,
-    /// Tick that set this time.
+    /// The tick that set `state_time`.
     #[n(6)]
     pub tick: TickNumber,
     /// State time.

@@ -1,4 +1,5 @@
-//! What the programs of a mission have used, as the proxy of their runner has measured it.
+//! The tokens, hosts and budget that the programs of a mission have used. A *program* is the coding agent or model
+//! client that a worker or reviewer starts. Its requests go through a proxy, which measures them.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::USAGE_HOSTS_MAX;
 
-/// The hosts that programs have asked a proxy for.
+/// The hosts that programs have tried to reach through a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct TrafficV1 {
@@ -38,7 +39,8 @@ pub struct UsageV1 {
     pub traffic: TrafficV1,
 }
 
-/// The totals of one program so far. A later report replaces an earlier one, so a repeat costs nothing.
+/// The totals of one program so far. A later report replaces the earlier one, so a report that is sent twice is not
+/// charged twice.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct MeterV1 {
@@ -64,24 +66,25 @@ impl TrafficV1 {
         self.contacted.len().max(self.refused.len()) <= USAGE_HOSTS_MAX
     }
 
-    /// Adds the hosts of `other`, as far as the lists have room.
+    /// Adds the hosts of `other`, as far as the lists have room. Sets `is_cut` if a host is left out.
     pub fn add(&mut self, other: &TrafficV1) {
-        for (own, added) in [(&mut self.contacted, &other.contacted), (&mut self.refused, &other.refused)] {
-            let room = USAGE_HOSTS_MAX.saturating_sub(own.len());
-            let new = Vec::from_iter(added.difference(own).cloned());
-            self.is_cut |= other.is_cut || new.len() > room;
-            own.extend(new.into_iter().take(room));
+        for (hosts, other_hosts) in [(&mut self.contacted, &other.contacted), (&mut self.refused, &other.refused)] {
+            let room = USAGE_HOSTS_MAX.saturating_sub(hosts.len());
+            let new_hosts = Vec::from_iter(other_hosts.difference(hosts).cloned());
+            self.is_cut |= other.is_cut || new_hosts.len() > room;
+            hosts.extend(new_hosts.into_iter().take(room));
         }
     }
 }
 
 impl UsageV1 {
-    /// Whether nothing was measured, as in every mission below feature level 10.
+    /// Whether nothing was measured. This is always true below feature level 10.
     pub fn is_empty(&self) -> bool {
         *self == UsageV1::default()
     }
 
-    /// Replaces the `earlier` totals of one program by its `later` ones.
+    /// Updates this sum when one program reports new totals: subtracts its `earlier` tokens, and adds its `later`
+    /// tokens and hosts.
     pub fn replace(&mut self, earlier: &UsageV1, later: &UsageV1) {
         self.input_tokens = self.input_tokens.saturating_sub(earlier.input_tokens).saturating_add(later.input_tokens);
         self.output_tokens =

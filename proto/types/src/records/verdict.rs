@@ -18,7 +18,7 @@ words! {
     }
 }
 
-/// The sentinel's signed verdict on a frozen intent. It never judges a decision.
+/// The sentinel's signed verdict on a frozen intent. The sentinel judges only the intent, and never the decision on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SentinelVerdictV1 {
@@ -61,7 +61,7 @@ pub struct SentinelVerdictV1 {
     /// State time when it was signed, from the receipt of the frozen intent.
     #[n(12)]
     pub issued_at: u64,
-    /// State time after which it is void. At most 10 min later.
+    /// State time after which the verdict is void. At most 10 minutes after `issued_at`.
     #[n(13)]
     pub expires_at: u64,
     /// The reason, for people. A WITHHELD always has one.

@@ -1,25 +1,25 @@
-//! The valid signatures that this process has checked last.
+//! A cache of the signatures that this process has recently found valid. `sign::verify` looks here first.
 //!
 //! One process meets the same signature several times: a leader checks a vote in the ballot, in the command and in the
-//! entry, and the receipts of concurrent decisions share their heads. Validity depends on key, message and signature
-//! alone. All three are compared byte by byte, so a remembered answer never becomes wrong.
+//! journal's entry. The receipts of concurrent decisions also contain the same signed heads. Validity depends on key,
+//! message and signature alone. All three are compared byte by byte, so a cached answer never becomes wrong.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::bytes::{PublicKey, Signature};
 
-/// Most signatures that are remembered.
+/// The number of slots in the cache. Each slot holds one signature.
 const SIGNATURES_MAX: u16 = 4_096;
 
-/// A signature of a longer message is checked each time. Records and heads sign much shorter messages.
+/// A signature of a longer message is checked each time. The signed bytes of records and heads are much shorter.
 const MESSAGE_BYTES_MAX: usize = 512;
 
-/// The memory of this process.
+/// The cache of this process.
 pub(super) static VALID: ValidSignatures = ValidSignatures::new();
 
-/// Signatures that have passed their check, each in the slot that its first bytes name. A signer who chooses these
-/// bytes can only cause another check.
+/// Signatures that have passed their check. The first two bytes of a signature select its slot. A signer who chooses
+/// these bytes can only evict another signature, which is then checked again.
 pub(super) struct ValidSignatures(Mutex<BTreeMap<u16, Checked>>);
 
 #[derive(PartialEq)]
@@ -59,7 +59,8 @@ impl ValidSignatures {
         self.slots().clear();
     }
 
-    /// Every slot holds a valid signature at any time, so a panic of another thread does no harm.
+    /// Locks the cache, even if a panic has poisoned the lock. This is safe, because a slot never holds anything but a
+    /// valid signature.
     fn slots(&self) -> MutexGuard<'_, BTreeMap<u16, Checked>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,5 @@
-//! Why a message of a ceremony is refused, or why the ceremony has failed.
+//! Why a message of a key ceremony is refused, or why the ceremony has failed. A *member* is one of the four verifiers.
+//! The number in a variant is the FROST identifier of the member that has caused the fault.
 
 use redlatch_types::Refusal;
 use redlatch_types::sign::CannotSign;
@@ -9,7 +10,7 @@ pub enum CeremonyFault {
     /// This ceremony was begun before, and is never resumed.
     #[error("the ceremony was begun before and cannot be resumed")]
     BegunBefore,
-    /// It names a roster that is not in force, or a key epoch that is not the next one.
+    /// The ceremony's id names a roster that is not in force, or a key epoch that is not the next one.
     #[error("the ceremony names another roster or another key epoch than the next one")]
     StaleRoster,
     /// The member that the message names did not sign it.
@@ -33,7 +34,7 @@ pub enum CeremonyFault {
     /// A member sent two different messages. The ceremony has failed.
     #[error("verifier {0} sent two different messages")]
     Equivocation(u16),
-    /// A member has received other round-1 messages than this one. The ceremony has failed.
+    /// Another member has not received the same round-1 messages as this member. The ceremony has failed.
     #[error("verifier {0} has received other messages in round 1")]
     OtherRound1(u16),
     /// A member's package is invalid. The ceremony has failed.
@@ -42,10 +43,10 @@ pub enum CeremonyFault {
     /// The deadline has passed. The ceremony has failed.
     #[error("the ceremony timed out")]
     TimedOut,
-    /// The library refused its own result. The ceremony has failed.
+    /// The FROST library has failed, or its result is invalid, and no member is to blame. The ceremony has failed.
     #[error("the result of the ceremony is invalid")]
     BadResult,
-    /// This member's token has failed. A ceremony that has begun fails too.
+    /// The hardware token with this member's vote key has failed. If the ceremony has begun, it fails too.
     #[error(transparent)]
     CannotSign(#[from] CannotSign),
 }

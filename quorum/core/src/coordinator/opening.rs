@@ -3,8 +3,11 @@
 //! A seal is the digest of a vote, and the sheet lists the seals that count. A verifier opens the
 //! sheet by revealing the vote behind its seal. Three opened approvals from three failure domains
 //! decide. The coordinator waits a little for the other votes, so that a dissent is recorded. The
-//! decision names the seals that stayed unopened. A vote that arrives later still joins the next
+//! decision names the seals that stayed unopened. A vote that arrives later is still included in the next
 //! signing package.
+//!
+//! A *line* of the sheet is one voter with its seal. A line is *disputed* if another verifier has sent the same seal.
+//! `sheet.rs` explains how such a dispute is settled.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +20,8 @@ use crate::tally;
 /// The current sheet, and the answers of its voters.
 pub(super) struct Opening {
     sheet: SealSheetV1,
-    /// A line with a seal that two verifiers have sent. The other voters are asked only after its
-    /// voter has opened it.
+    /// A line with a seal that two verifiers have sent. The other voters are asked only after the
+    /// voter of this line has opened the seal.
     disputed: Option<SealLine>,
     votes: BTreeMap<VerifierId, Signed<VoteV1>>,
     /// Verifiers that do not open the sheet, or whose opened vote does not count. The value is
@@ -26,11 +29,11 @@ pub(super) struct Opening {
     not_counted: BTreeMap<VerifierId, Option<Refusal>>,
     /// When the coordinator asked for the votes.
     asked_at: u64,
-    /// Until when it waits for enough votes.
+    /// Until when the coordinator waits for enough votes.
     deadline: u64,
-    /// Until when it waits for the other votes. Set once the opened votes decide.
+    /// Until when the coordinator waits for the remaining votes. Set once the opened votes are enough for a decision.
     rest_deadline: Option<u64>,
-    /// Whether the opened votes decide and the wait for the others has ended.
+    /// Whether the opened votes are enough for a decision, and the wait for the remaining votes has ended.
     counted: bool,
 }
 
@@ -48,7 +51,8 @@ impl Opening {
         }
     }
 
-    /// The requests to the voters that are to open the sheet now.
+    /// The `Open` requests to send: to each voter whose vote is missing, or during a dispute only to the voter of the
+    /// disputed line.
     pub(super) fn requests(&self) -> Vec<Step> {
         let lines = self.sheet.seals.iter();
         lines
@@ -58,8 +62,8 @@ impl Opening {
             .collect()
     }
 
-    /// Ends the opening if the voter of the disputed line has refused or is too late. Returns that
-    /// line.
+    /// If the voter of the disputed line has refused or is too late, stops waiting for votes and returns that line.
+    /// `None` if there is no dispute, or if the voter may still answer.
     pub(super) fn take_unopened_dispute(&mut self, now: u64) -> Option<SealLine> {
         let voter = &self.disputed.as_ref()?.verifier_id;
         if self.may_open(voter) && now < self.deadline {
@@ -77,7 +81,8 @@ impl Opening {
         self.votes.values()
     }
 
-    /// Whether the votes were enough. This stays true, because later votes only join them.
+    /// Whether the votes are enough, and the wait for the remaining votes has ended. This stays true, because a later
+    /// vote cannot take an approval away.
     pub(super) fn is_counted(&self) -> bool {
         self.counted
     }
@@ -87,7 +92,7 @@ impl Opening {
         !self.not_counted.contains_key(voter)
     }
 
-    /// Stops waiting for votes.
+    /// Stops waiting for votes, by moving the deadline into the past.
     pub(super) fn end(&mut self) {
         self.deadline = self.asked_at;
     }
@@ -100,7 +105,7 @@ impl Opening {
 
     pub(super) fn next_timeout(&self) -> u64 {
         if self.is_complete() {
-            // That time has passed, so the timeout is due at once.
+            // `asked_at` is in the past, so the timeout is due at once.
             return self.asked_at;
         }
         self.rest_deadline.unwrap_or(self.deadline)
@@ -150,6 +155,7 @@ impl Coordinator {
         }
         let settled = opening.disputed.take_if(|it| it.verifier_id == *from);
         if settled.is_some() {
+            // This voter has shown that the disputed seal is its own. Ask the other voters, with a new deadline.
             opening.asked_at = now;
             opening.deadline = now.saturating_add(self.deadlines.share_ms);
             return Ok(opening.requests());
@@ -174,8 +180,8 @@ impl Coordinator {
         self.check_current_sheet(now)
     }
 
-    /// Counts the opened votes. `None` while the coordinator waits for more of them. An error if
-    /// they do not decide.
+    /// Returns the counted votes once they are enough for a decision. Returns `None` while the coordinator waits for
+    /// more votes, and an error if the wait has ended without enough approvals.
     pub(super) fn count(&mut self, now: u64) -> Option<Result<Vec<CountedVote>, Abstention>> {
         let opening = self.opening.as_ref()?;
         let votes: Vec<Signed<VoteV1>> = opening.votes.values().cloned().collect();

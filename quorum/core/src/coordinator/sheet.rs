@@ -5,14 +5,15 @@
 //! verifier can adapt its vote to the votes of others.
 //!
 //! A verifier opens only one sheet per intent. If verifiers have opened the sheet of an earlier
-//! coordinator, this one adopts that sheet. It keeps a sheet while three of its voters can still
+//! coordinator, the new coordinator adopts that sheet. It keeps a sheet while three of the sheet's voters can still
 //! open it. So one false claim to have opened another sheet changes nothing.
 //!
-//! A verifier can learn other seals from the sheet of an earlier coordinator, and send one as its
-//! own. Such a seal is disputed: a sheet may list it only once, and the order of arrival does not
-//! show the original. Only the original's sender can open the seal, because a vote names its voter.
-//! So the coordinator asks the listed voter alone first. If that voter does not open the seal, the
-//! other sender takes its line. No other verifier has opened a sheet by then.
+//! A verifier can learn other seals from the sheet of an earlier coordinator, and send one of them as its
+//! own. Such a seal is *disputed*, and each of its two senders is the other's *rival*. A sheet may list the seal only
+//! once, and the order of arrival does not tell which sender has copied it. Only the true author can open the seal,
+//! because a vote names its voter. So the coordinator first asks only the voter in that *line* (entry) of the sheet. If
+//! that voter does not open the seal, a new sheet lists the rival instead. The other verifiers can still open the new
+//! sheet, because they were not asked to open the first one.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ use crate::tally::{self, MEMBERS, SHEET_LINES_MIN};
 
 impl Coordinator {
     /// Checks that the sender signed the seal, and that it equals the sender's earlier seal. Returns
-    /// the sender's number and its verified commitments, which it needs for signing.
+    /// the sender's number and its verified commitments, if the answer has any. The coordinator needs them for signing.
     pub(super) fn check_sealed(
         &self,
         from: &VerifierId,
@@ -43,8 +44,9 @@ impl Coordinator {
             .filter(|v| !tally::is_excluded(self.frozen.intent(), &v.verifier_id))
             .filter(|_| sealed.scope == self.terms.scope())
             .ok_or(AnswerFault::NotAuthorised)?;
-        let signed = preimage(VoteV1::TYPE, &sealed.scope, &sealed.seal);
-        verify(&sealed.key, &signed, &sealed.signature).map_err(|_| AnswerFault::NotAuthorised)?;
+        // A signature covers only the digest of a record, so the vote's signature can be checked without the vote.
+        let signed_bytes = preimage(VoteV1::TYPE, &sealed.scope, &sealed.seal);
+        verify(&sealed.key, &signed_bytes, &sealed.signature).map_err(|_| AnswerFault::NotAuthorised)?;
         let earlier = self.answers.get(from);
         if earlier.is_some_and(|it| it.sealed.seal != sealed.seal) {
             return Err(AnswerFault::Equivocation);
@@ -55,22 +57,22 @@ impl Coordinator {
         let signed: Signed<SigningCommitmentsV1> = commitments.open().map_err(|_| AnswerFault::NotAuthorised)?;
         self.check_signer(from, &signed)?;
         let record = signed.record();
-        let about_this = record.intent_digest == self.frozen.digest() && record.vote_digest == sealed.seal;
-        if record.verifier_id != *from || !about_this {
+        let is_about_this_vote = record.intent_digest == self.frozen.digest() && record.vote_digest == sealed.seal;
+        if record.verifier_id != *from || !is_about_this_vote {
             return Err(AnswerFault::NotAuthorised);
         }
         Ok((verifier.identifier, Some(signed)))
     }
 
-    /// Another verifier than `voter` that has sent this seal.
+    /// Returns a verifier other than `voter` that has sent this seal, if there is one.
     pub(super) fn rival(&self, voter: &VerifierId, seal: &Digest) -> Option<&VerifierId> {
         let mut others = self.answers.iter().filter(|(sender, _)| *sender != voter);
         let found = others.find(|(_, answer)| answer.sealed.seal == *seal);
         found.map(|(sender, _)| sender)
     }
 
-    /// One line for each seal that has arrived, in ascending order of voter. A disputed seal gets
-    /// the first of its senders in that order.
+    /// One line for each seal that has arrived, in ascending order of voter. A disputed seal is listed
+    /// only for the first of its senders in that order.
     fn lines(&self) -> Vec<SealLine> {
         let mut seen = BTreeSet::new();
         let answers = self.answers.iter();
@@ -80,9 +82,9 @@ impl Coordinator {
             .collect()
     }
 
-    /// Gives up the current sheet if its voter has not opened a disputed seal. Returns the same
-    /// sheet with the other sender in that line, if three voters could open it. It has no new seal,
-    /// so all its votes are still blind.
+    /// Abandons the current sheet if the listed voter has failed to open a disputed seal. Then returns a copy of the
+    /// sheet with the rival in that line, provided that three voters could open the copy. The copy contains no new
+    /// seal, so all its votes are still blind. Returns `None` in every other case.
     pub(super) fn sheet_for_rival(&mut self, now: u64) -> Option<SealSheetV1> {
         if self.over {
             return None;
@@ -99,8 +101,9 @@ impl Coordinator {
         self.can_be_opened(&sheet).then_some(sheet)
     }
 
-    /// Fixes the sheet once all four have answered, or once three answers could decide and the wait
-    /// for the fourth has ended.
+    /// Chooses the sheet and asks its voters to open it, once all four verifiers have responded or the wait for seals
+    /// has ended. Also stops waiting if so many verifiers have refused that three seals cannot arrive. Prefers a sheet
+    /// that verifiers have already opened. Ends the ballot if no sheet is possible.
     pub(super) fn try_fix_sheet(&mut self, now: u64) -> Vec<Step> {
         if self.fourth_seal_deadline.is_none() && self.could_decide() {
             // The driver's clock starts at 0 with the ballot.
@@ -144,7 +147,7 @@ impl Coordinator {
         if sheet.digest() == current {
             return Vec::new();
         }
-        // Only the first claim of a verifier counts.
+        // Keep only the first claim of each verifier.
         self.claimed_sheets.entry(from.clone()).or_insert(sheet);
         self.record_unopened(from, current, None, now)
     }
@@ -168,7 +171,7 @@ impl Coordinator {
     }
 
     /// Makes `sheet` the current one, and asks its voters to open it. If a seal is disputed, asks
-    /// only the voter of that seal.
+    /// only the voter of that seal. The seals of verifiers that the sheet does not list are recorded as late.
     pub(super) fn begin_opening(&mut self, sheet: SealSheetV1, now: u64) -> Vec<Step> {
         for (verifier, answer) in &self.answers {
             if sheet.seal_of(verifier).is_none() {
@@ -183,7 +186,7 @@ impl Coordinator {
         self.opening.insert(opening).requests()
     }
 
-    /// A sheet with all seals that have arrived. `None` if three voters could not open it.
+    /// A sheet with all seals that have arrived. `None` if fewer than three voters could open it.
     fn new_sheet(&self) -> Option<SealSheetV1> {
         let sheet = SealSheetV1 { intent_digest: self.frozen.digest(), seals: self.lines() };
         self.can_be_opened(&sheet).then_some(sheet)
@@ -197,7 +200,8 @@ impl Coordinator {
         possible.max_by_key(claim_count).cloned()
     }
 
-    /// Whether at least three voters of a sheet have opened it, or could still do so.
+    /// Whether a sheet is valid and not abandoned, and at least three of its voters have opened it or could still do
+    /// so.
     fn can_be_opened(&self, sheet: &SealSheetV1) -> bool {
         let current = self.opening.as_ref().filter(|it| it.sheet() == sheet);
         let may_open = |line: &&SealLine| {

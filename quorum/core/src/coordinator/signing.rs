@@ -1,11 +1,14 @@
 //! Collects the quorum's signature for a decision: a FROST signature (RFC 9591) by any three of the
 //! four verifiers.
 //!
-//! A subset is such a group of three. Each member commits to one nonce for each subset, and sends
-//! its signature share for a signing package. A nonce must not sign twice, so each subset gets only
-//! one attempt. If an attempt is slow, the coordinator also asks another subset. It leaves out
-//! members that gave a bad share or none, and members whose nonces are used up. If no three members
-//! are left, it asks for fresh commitments under a higher term. It never asks for a second vote.
+//! A *subset* is such a group of three, and a *member* is a verifier, identified by its number in the roster. Together
+//! with its seal, each member has committed to one nonce for each subset to which it belongs. In an *attempt*, the
+//! coordinator sends a signing package to one subset, and each of the three members answers with its signature share.
+//! A nonce must not sign twice, so each subset gets only one attempt with the same commitments.
+//!
+//! If an attempt is slow, the coordinator also asks another subset. It leaves out members that gave a bad share or no
+//! share, and members whose nonces are used up. If no subset is left and nonces were used up, it asks for fresh
+//! commitments under a higher term, which is a *renewal*. It never asks for a second vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +23,8 @@ use crate::group::{self, AggregateFault};
 use crate::messages::{NonceCommitmentV1, SignatureShareV1, SigningPackageV1};
 use crate::tally::{self, Subset};
 
-/// How often the coordinator may ask for fresh commitments in one ballot. A verifier issues more
-/// than that.
+/// How often the coordinator may ask for fresh commitments in one ballot. This is less than `ISSUES_MAX`, the
+/// verifiers' own limit.
 pub const RENEWALS_MAX: u32 = 4;
 
 /// A signing package that was sent to a subset, and the shares that have arrived.
@@ -46,32 +49,33 @@ impl Attempt {
 /// The members that can still sign, and the running attempts.
 #[derive(Default)]
 pub(super) struct Signing {
-    /// The running attempts, oldest first. Each has another subset.
+    /// The running attempts, oldest first. Each asks a different subset.
     attempts: Vec<Attempt>,
-    /// When to ask another subset as well. `None` if there is none left.
+    /// When to ask another subset as well. `None` if no subset is left to ask.
     next_at: Option<u64>,
     /// Subsets that were asked since the last request for fresh commitments.
     tried: BTreeSet<Subset>,
     /// Members whose nonces are used up.
     spent: BTreeSet<u16>,
-    /// Members that were asked for fresh commitments. They must answer until `renew_by`.
+    /// Members that were asked for fresh commitments. They must answer by `renew_by`.
     renewing: BTreeSet<u16>,
     renew_by: u64,
     /// Number of requests for fresh commitments.
     renewals: u32,
-    /// Members that refused, gave a bad share, or gave none.
+    /// Members that refused, gave a bad share, or did not answer. They are not asked again in this ballot.
     excluded: BTreeSet<u16>,
     /// Reasons of the members that refused to sign.
     reasons: BTreeSet<Refusal>,
 }
 
 impl Signing {
-    /// When to give up an attempt or a request, or to begin another attempt.
+    /// The earliest time at which an attempt or a renewal times out, or another attempt should begin. `None` if nothing
+    /// is running.
     pub(super) fn next_timeout(&self, share_ms: u64) -> Option<u64> {
-        let oldest = self.attempts.first().map(|a| a.began_at.saturating_add(share_ms));
-        let renewal = (!self.renewing.is_empty()).then_some(self.renew_by);
-        let next = self.next_at.filter(|_| !self.attempts.is_empty());
-        [oldest, renewal, next].into_iter().flatten().min()
+        let attempt_deadline = self.attempts.first().map(|a| a.began_at.saturating_add(share_ms));
+        let renewal_deadline = (!self.renewing.is_empty()).then_some(self.renew_by);
+        let next_attempt_at = self.next_at.filter(|_| !self.attempts.is_empty());
+        [attempt_deadline, renewal_deadline, next_attempt_at].into_iter().flatten().min()
     }
 
     /// Records that a member sent fresh commitments.
@@ -80,14 +84,16 @@ impl Signing {
         self.spent.remove(&member);
     }
 
-    /// Records that a member has no fresh commitments left, or does not answer.
+    /// Records that a member has no fresh commitments left, or does not answer. If a renewal waits for that member,
+    /// the member is excluded.
     pub(super) fn record_no_commitments(&mut self, member: u16) {
         if self.renewing.remove(&member) {
             self.exclude([member]);
         }
     }
 
-    /// Takes a member's refusal of a running package. Refusals of earlier packages are ignored.
+    /// Drops the running attempt whose package a member has refused. A member whose nonce was used up can sign again
+    /// after a renewal. Any other refusal excludes the member. Refusals of earlier packages are ignored.
     pub(super) fn refused(&mut self, member: u16, package: Digest, refusal: Refusal, now: u64) {
         let is_refused = |a: &Attempt| a.package_digest == package && a.package.subset.contains(member);
         let Some(at) = self.attempts.iter().position(is_refused) else {
@@ -127,7 +133,7 @@ impl Signing {
         !subset.members().iter().any(is_unavailable)
     }
 
-    /// Number of members that have not answered a running attempt. The coordinator prefers the
+    /// How many members of `subset` have not answered a running attempt. The coordinator prefers the
     /// subset with the lowest number.
     fn slow_members(&self, subset: Subset) -> usize {
         let slow: BTreeSet<u16> = self.attempts.iter().flat_map(Attempt::missing).collect();
@@ -148,7 +154,7 @@ impl Coordinator {
         let found = self.signing.attempts.iter().position(is_answered);
         let at = found.ok_or(AnswerFault::OtherPackage)?;
         let attempt = &mut self.signing.attempts[at];
-        // Only the first share counts. With a second one, a member could hide a bad share.
+        // Keep only a member's first share. Otherwise the member could hide a bad share by sending a second one.
         attempt.shares.entry(member).or_insert(signed);
         if attempt.missing().next().is_some() {
             return Ok(Vec::new());
@@ -158,7 +164,7 @@ impl Coordinator {
     }
 
     /// Asks another subset to sign, if the GREEN has arrived and every running attempt has had time
-    /// to answer. If nobody else can sign, asks for fresh commitments or ends the ballot.
+    /// to answer. If no subset is left and nothing is running, asks for fresh commitments or ends the ballot.
     pub(super) fn try_sign(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
         let is_waiting = !self.signing.attempts.is_empty();
         let is_too_early = is_waiting && self.signing.next_at.is_none_or(|at| now < at);
@@ -202,7 +208,7 @@ impl Coordinator {
             .collect()
     }
 
-    /// The subset to ask next, if any can still sign.
+    /// The subset to ask next: an untried one whose members can all sign, with the fewest slow members.
     fn next_subset(&self, counted: &[CountedVote]) -> Option<Subset> {
         let committed = |m: &u16| self.issues.contains_key(m);
         tally::signing_subsets(&self.terms, counted)
@@ -212,7 +218,8 @@ impl Coordinator {
             .min_by_key(|s| self.signing.slow_members(*s))
     }
 
-    /// Builds the signing package for a subset.
+    /// Builds the attempt for a subset, with its signing package. `None` if an input is missing or invalid, such as a
+    /// member's commitment for this subset.
     fn attempt_with(&self, subset: Subset, counted: &[CountedVote], now: u64) -> Option<Attempt> {
         let green = self.green.as_ref()?;
         let sheet = self.sheet()?.clone();
@@ -256,7 +263,8 @@ impl Coordinator {
             .collect()
     }
 
-    /// Combines the three shares. If they make no valid signature, continues with another subset.
+    /// Combines the three shares. A valid signature ends the ballot with `Step::Authorize`. Otherwise blames and
+    /// excludes the members with bad shares, and continues with another subset.
     fn finish_attempt(&mut self, attempt: &Attempt, now: u64) -> Vec<Step> {
         let shares: BTreeMap<u16, Bytes> = attempt.shares.iter().map(|(m, s)| (*m, s.record().share.clone())).collect();
         let mut steps = Vec::new();
@@ -311,15 +319,15 @@ impl Coordinator {
             Abstention::StaleRoster
         } else if reasons.contains(&Refusal::SentinelRequired) {
             Abstention::SentinelRequired
-        } else if self.few_domains_left(counted) {
+        } else if self.has_too_few_domains(counted) {
             Abstention::InsufficientIndependence
         } else {
             Abstention::InsufficientQuorum
         }
     }
 
-    /// Whether three approvers are left, but in too few failure domains.
-    fn few_domains_left(&self, counted: &[CountedVote]) -> bool {
+    /// Whether three approving verifiers are not excluded, but cannot sign because they are in too few failure domains.
+    fn has_too_few_domains(&self, counted: &[CountedVote]) -> bool {
         let approved = |m: &u16| {
             self.terms.by_identifier(*m).is_some_and(|v| {
                 let mut votes = counted.iter().filter(|c| c.verifier_id == v.verifier_id);
@@ -327,8 +335,8 @@ impl Coordinator {
             })
         };
         Subset::ALL.into_iter().any(|s| {
-            let is_left = |m: &u16| !self.signing.excluded.contains(m) && approved(m);
-            s.members().iter().all(is_left) && !tally::may_sign(&self.terms, counted, s)
+            let is_available_approver = |m: &u16| !self.signing.excluded.contains(m) && approved(m);
+            s.members().iter().all(is_available_approver) && !tally::may_sign(&self.terms, counted, s)
         })
     }
 }

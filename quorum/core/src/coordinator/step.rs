@@ -1,4 +1,8 @@
 //! The coordinator's instructions for its driver, and its reasons for ignoring an answer.
+//!
+//! The *driver* is the code on the leading node that sends the messages and keeps the clock. A verifier gets three
+//! requests in a ballot. The *packet* asks for its sealed vote. The *sheet* lists the seals that count, and asks it to
+//! reveal its vote. The *package* asks for its share of the quorum's signature.
 
 use redlatch_types::command::Authorization;
 use redlatch_types::records::SealSheetV1;
@@ -20,8 +24,8 @@ pub struct Deadlines {
     pub last_answer_wait_ms: u64,
 }
 
-/// An instruction for the driver. The driver must drop an `Open` if its sheet is not the current
-/// one ([`super::Coordinator::sheet`]) any more.
+/// An instruction for the driver. The driver must not send an `Open` whose sheet has stopped being the
+/// current one ([`super::Coordinator::sheet`]).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// Ask this verifier for its sealed vote. The request is called the packet.
@@ -67,7 +71,8 @@ impl Step {
     }
 }
 
-/// Names a request to a verifier, so that the refusal of an earlier request can be told apart.
+/// Identifies a request to a verifier. So the coordinator can tell whether a refusal answers the current request or an
+/// earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Request {
     /// The packet, with this term.

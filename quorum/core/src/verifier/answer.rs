@@ -1,4 +1,7 @@
 //! Requests to a verifier, its answers, and its reasons to refuse.
+//!
+//! A coordinator sends three requests. The *packet* asks for the sealed vote. The *sheet* lists the seals that count,
+//! and asks the verifier to reveal its vote. The *package* asks for its share of the quorum's signature.
 
 use redlatch_types::records::{SealSheetV1, VoteVerdict};
 use redlatch_types::sign::CannotSign;
@@ -93,7 +96,7 @@ pub enum Refused {
     /// The package contradicts itself.
     #[error("the package contradicts itself")]
     BadPackage,
-    /// The verifier's token has failed. The request can be repeated.
+    /// The hardware token with the verifier's vote key has failed. The request can be repeated.
     #[error(transparent)]
     CannotSign(#[from] CannotSign),
 }

@@ -4,8 +4,8 @@
 //! the message to sign. The verifier checks the package, uses its own stored vote, and builds the
 //! message itself. So it never signs bytes that it has received.
 //!
-//! A package that names an unused nonce uses it up, even if the verifier then refuses. The share is
-//! not stored: after a restart its nonce is lost, so no other package can get a share with it.
+//! A package that names an unused nonce uses it up, even if the verifier then refuses. The signature share is
+//! not stored. A restart loses the nonce, so no other package can be signed with that nonce afterwards.
 
 use redlatch_types::records::{SentinelVerdictV1, VoteV1, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, Signed};
@@ -19,7 +19,7 @@ use crate::records::{BallotRecordV1, ReleasedV1, VerifierEffect};
 use crate::tally::{self, THRESHOLD, TallyFault};
 
 impl Verifier {
-    /// Answers a signing package. The same package again gets the same share while the ballot is in
+    /// Answers a signing package. A repeated package gets the same share while the ballot is in
     /// memory. Every other package for a used or lost nonce is refused with
     /// [`Refused::AlreadySpent`].
     ///
@@ -48,20 +48,21 @@ impl Verifier {
     fn sign_once(&self, session: &mut Session, package: &SigningPackageV1) -> Result<Vec<VerifierEffect>, Refused> {
         let package_digest = package.digest();
         let mut released = session.released.iter();
-        if let Some(again) = released.find(|r| r.package_digest == package_digest) {
-            return Ok(vec![VerifierEffect::Send(Answer::Share(again.share.clone()))]);
+        if let Some(earlier) = released.find(|r| r.package_digest == package_digest) {
+            return Ok(vec![VerifierEffect::Send(Answer::Share(earlier.share.clone()))]);
         }
         if !self.vote_is_current(&session.vote) {
             return Err(Refused::StaleRoster);
         }
-        // The nonce has left the session. It signs this package or none.
+        // Remove the nonce from the session before the other checks. If one of them fails, the nonce is dropped unused.
         let nonce = take_nonce(session, package)?;
         let commitments = self.check_commitments(package)?;
         let message = self.check_and_rebuild(session, package)?;
         let share = self.current_share().ok_or(Refused::StaleRoster)?;
         let lines: Vec<(u16, &NonceCommitmentV1)> = commitments.iter().map(|(i, c)| (*i, c)).collect();
-        let own = (nonce.commitment(), nonce.points());
-        let signing = group::signing_package(&lines, Some(own), &message).map_err(|_| Refused::BadPackage)?;
+        let own_commitment = (nonce.commitment(), nonce.points());
+        let signing =
+            group::signing_package(&lines, Some(own_commitment), &message).map_err(|_| Refused::BadPackage)?;
         let share = nonce.sign(share, &signing).map_err(|_| Refused::BadPackage)?;
         let record = SignatureShareV1 {
             intent_digest: package.intent_digest,
@@ -75,7 +76,7 @@ impl Verifier {
     }
 
     /// Checks the three commitments. Each must be signed by its member, for this intent, key and
-    /// subset.
+    /// subset. Returns each member's identifier with its commitment for the package's subset.
     fn check_commitments(&self, package: &SigningPackageV1) -> Result<Vec<(u16, NonceCommitmentV1)>, Refused> {
         let members = package.subset.members();
         let is_complete = members.len() == usize::from(THRESHOLD)
@@ -129,8 +130,8 @@ impl Verifier {
         let ballot_intent = session.ballot_intent();
         let votes = open_votes(&package.votes)?;
         let counted = tally::count(&self.terms, ballot_intent.intent, ballot_intent.digest, &package.sheet, &votes)?;
-        // The verifier's own vote is the stored one, because it opened the sheet that names the
-        // vote's digest.
+        // The verifier need not compare its own vote in the package with its stored vote. It has opened this sheet, so
+        // the sheet lists the digest of the stored vote, and `count` has checked each vote against the sheet.
         tally::check_floors(self.terms.floors(), &counted)?;
         if !tally::may_sign(&self.terms, &counted, package.subset) {
             return Err(TallyFault::InsufficientIndependence.into());
@@ -157,11 +158,12 @@ pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VoteV1>>, Refu
     if is_ascending { Ok(opened) } else { Err(Refused::BadPackage) }
 }
 
-/// Removes and returns the nonce that the package names. Fails if it was used or lost.
+/// Removes and returns the nonce for the package's subset. Fails if the nonce was used or lost, or if the package does
+/// not contain this verifier's latest commitments.
 fn take_nonce(session: &mut Session, package: &SigningPackageV1) -> Result<Nonce, Refused> {
     let issue = session.record.issues.last().ok_or(Refused::AlreadySpent)?;
-    let named: Vec<Digest> = package.commitments.iter().map(|e| Digest::of(&e.to_canonical())).collect();
-    if !named.contains(&Digest::of(&issue.commitments.to_canonical())) {
+    let package_commitments: Vec<Digest> = package.commitments.iter().map(|e| Digest::of(&e.to_canonical())).collect();
+    if !package_commitments.contains(&Digest::of(&issue.commitments.to_canonical())) {
         return Err(Refused::AlreadySpent);
     }
     session.nonces.remove(&package.subset).ok_or(Refused::AlreadySpent)

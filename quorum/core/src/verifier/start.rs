@@ -1,7 +1,10 @@
 //! Decides whether a verifier may start from its store.
 //!
 //! A store can be incomplete, rolled back or copied. Then it has forgotten votes and used nonces,
-//! so the verifier could vote twice or sign twice with one nonce. It must never vote again.
+//! so the verifier could vote twice or sign twice with one nonce. With such a store, it must never vote again.
+//!
+//! To detect this, a verifier numbers its starts, which are called *boots*, and other parties remember the numbers. In
+//! the code, the number of a boot is its *generation*.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ use crate::records::{BootRecordV1, Row, VerifierEffect};
 use crate::share::KeyShare;
 use crate::terms::{OwnSeat, Terms};
 
-/// What the driver has found in the store and heard from others at the start.
+/// What the caller has found in the store, and has learned from other parties, before the start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The boot counter.
@@ -99,6 +102,7 @@ impl Verifier {
     }
 }
 
+/// Returns the number of the new boot, or the reason why this store must not be used.
 fn next_generation(terms: &Terms, seat: &OwnSeat, stored: &Stored) -> Result<u64, StartFault> {
     if stored.was_rolled_back {
         return Err(StartFault::WasRolledBack);
@@ -109,11 +113,12 @@ fn next_generation(terms: &Terms, seat: &OwnSeat, stored: &Stored) -> Result<u64
     {
         return Err(StartFault::RolledBack { stored: generation, remembered });
     }
-    // A recovery of the journal raises the organism epoch above every number that was lost. Boots
-    // continue from that epoch, because the journal may have lost the last one.
+    // A recovery of the journal raises the organism epoch above every number that was lost. Boot numbers
+    // continue from that epoch at least, because the journal may have lost its record of the last boot.
     let highest_lost = terms.scope().organism_epoch.saturating_sub(1);
     let next = generation.max(highest_lost).saturating_add(1);
     let Some(boot) = &stored.boot else {
+        // Only a new store lacks the boot record, and a new store has no key share.
         return if stored.share_epoch == KeyEpoch(0) { Ok(next) } else { Err(StartFault::KeyWithoutState) };
     };
     if boot.organism_id != terms.scope().organism_id || boot.verifier_id != seat.verifier_id {

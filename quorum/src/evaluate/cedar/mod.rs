@@ -5,8 +5,8 @@
 //!   Case ── the intent, its grant, the earlier ballots ───────────────┴▶ permitted, and no policy failed ─▶ approve
 //! ```
 //!
-//! An intent is rejected unless a policy permits it. Cedar skips a policy that fails during evaluation. A skipped
-//! `forbid` would permit, so one failure rejects here.
+//! An intent is rejected unless a policy permits it. Cedar skips a policy that fails during evaluation. Skipping a
+//! `forbid` policy could permit a forbidden intent. So this evaluator rejects the intent if any policy fails.
 
 mod question;
 mod settings;
@@ -57,8 +57,9 @@ impl Evaluator for CedarEvaluator {
 fn judge(policies: &Policies, case: &Case) -> Result<Report, String> {
     let answer = policies.ask(question::of(case)?)?;
     let mut report = Report::default();
-    let side = if answer.permitted { &mut report.seen } else { &mut report.against };
-    side.push(answer.to_string());
+    // Any entry in `against` rejects the intent. Entries in `seen` only say what was checked.
+    let sentences = if answer.permitted { &mut report.seen } else { &mut report.against };
+    sentences.push(answer.to_string());
     report.against.extend(answer.failures);
     Ok(report)
 }

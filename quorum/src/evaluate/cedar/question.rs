@@ -1,4 +1,5 @@
-//! Converts a case to a Cedar request.
+//! Converts a case (an intent, and what this verifier knows about it) to a Cedar request. The names of the attributes
+//! are those of `redlatch.cedarschema`.
 
 use redlatch_cedar::Question;
 use redlatch_cedar::value::{Value, number, record, subject, text, tier};
@@ -11,6 +12,7 @@ use crate::evaluate::{BallotCount, BallotHistory, Case};
 /// # Errors
 /// A sentence, if a number is too large for Cedar.
 pub(super) fn of(case: &Case) -> Result<Question<'_>, String> {
+    // The facts that the verifier knows besides the intent.
     let mut known = vec![("history", history(&case.past)?)];
     if let Some(it) = &case.grant {
         known.push(("grant", grant(it)?));
@@ -33,14 +35,14 @@ fn grant(grant: &AutonomyGrantV1) -> Result<Value, String> {
 
 fn history(past: &BallotHistory) -> Result<Value, String> {
     record([
-        ("proposer_hour", asked(past.proposer_hour)?),
-        ("proposer_day", asked(past.proposer_day)?),
-        ("resource_hour", asked(past.resource_hour)?),
-        ("resource_day", asked(past.resource_day)?),
+        ("proposer_hour", ballot_count(past.proposer_hour)?),
+        ("proposer_day", ballot_count(past.proposer_day)?),
+        ("resource_hour", ballot_count(past.resource_hour)?),
+        ("resource_day", ballot_count(past.resource_day)?),
     ])
 }
 
-/// A record with the two counts of the schema.
-fn asked(asked: BallotCount) -> Result<Value, String> {
-    record([("ballots", number(asked.ballots)?), ("approved", number(asked.approved)?)])
+/// The type `Asked` of the schema: the number of ballots, and how many of them this verifier approved.
+fn ballot_count(count: BallotCount) -> Result<Value, String> {
+    record([("ballots", number(count.ballots)?), ("approved", number(count.approved)?)])
 }

@@ -29,6 +29,7 @@ impl CedarConfig {
         }
         let bytes = setup::read_file("cedar policies", &self.policies)?;
         let parse = |text: &str| Policies::parse(text.as_bytes(), SCHEMA);
+        // `//` begins a comment in Cedar.
         let policies = text::parse(&bytes, "//", parse).map_err(|fault| SetupFailure::setting(key, fault))?;
         Ok(CedarEvaluator::new(policies))
     }

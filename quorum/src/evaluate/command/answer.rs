@@ -1,4 +1,4 @@
-//! Parses a program's answer, which is one JSON object. Anything else rejects.
+//! Parses the answer of the operator's program, which must be one JSON object. Any other output rejects the intent.
 
 use redlatch_types::records::Text;
 use serde::Deserialize;
@@ -29,6 +29,8 @@ pub(super) enum AnswerError {
     Reason(usize),
 }
 
+/// Converts the program's output to a report. The reasons of an approval become `seen`, and the reasons of a rejection
+/// become `against`.
 pub(super) fn read(bytes: &[u8]) -> Result<Report, AnswerError> {
     if bytes.trim_ascii().is_empty() {
         return Err(AnswerError::Silence);

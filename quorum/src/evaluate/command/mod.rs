@@ -6,9 +6,10 @@
 //!                                       └ writes: a folder that is deleted afterwards
 //! ```
 //!
-//! The program approves only by a valid answer with exit code 0. If it is late, is killed, or writes nothing or too
-//! much, it rejects. The finding then shows the end of its standard error. `docs/operate/evaluators.md` explains how to write a
-//! program.
+//! The program approves only by a valid answer with exit code 0. If it is killed, or writes nothing or too much, the
+//! evaluator rejects the intent. If it is late, the evaluator gives no verdict. The finding, which is the evaluator's
+//! stored result, then shows the end of the program's standard error. `docs/operate/evaluators.md` explains how to
+//! write a program.
 
 mod answer;
 mod run;
@@ -38,11 +39,11 @@ const ANSWER_BYTES_MAX: usize = 128 * 1024;
 /// What one run gets, in addition to the settings.
 pub(super) struct Job {
     pub(super) arguments: Vec<String>,
-    /// A folder that it may read.
+    /// A folder that the program may read.
     pub(super) read: Option<PathBuf>,
-    /// A folder that it may change, and that outlives the run.
+    /// A folder that the program may change, and that outlives the run.
     pub(super) write: Option<PathBuf>,
-    /// Its standard input.
+    /// The program's standard input.
     pub(super) input: Vec<u8>,
     pub(super) answer_bytes_max: usize,
 }
@@ -55,7 +56,7 @@ pub struct CommandEvaluator {
     plan: Plan,
     /// The clones of candidates, if the program reads them.
     quarantine: Option<Arc<Quarantine>>,
-    /// The total time to wait, fetch and run.
+    /// The total time to fetch the candidate, wait for a free run slot, and run the program.
     deadline: Duration,
     /// One permit for each concurrent run.
     run_slots: Arc<Semaphore>,

@@ -1,6 +1,7 @@
 //! Runs a program once: writes the document, reads the answer, and converts each failure to a reason to reject.
 //!
-//! The program ends when its pipes are closed (see [`super::sandbox`]).
+//! The *document* is the program's standard input. The child process that this file starts is the *keeper*, which runs
+//! the program in the sandbox. When the output pipes are closed, the keeper kills the program (see [`super::sandbox`]).
 
 use std::io;
 use std::path::Path;
@@ -15,7 +16,7 @@ use super::Job;
 use super::sandbox::{self, Plan};
 use crate::evaluate::Report;
 
-/// Most bytes of standard error. All are read, and only the end is shown.
+/// A run fails if the program writes more bytes than this to standard error. Only the end of that output is shown.
 const ERROR_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes at the end of standard error that are kept.
 const TAIL_BYTES: usize = 2_048;
@@ -35,7 +36,9 @@ enum Fault {
     Unreadable(#[from] io::Error),
 }
 
-/// Runs a program for at most `time_left` and reads its answer. Returns after all of its processes have ended.
+/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the run
+/// or `judge` fails, the report has that failure as its objection, and shows the end of standard error. Returns after
+/// all processes of the program have ended.
 pub(super) async fn run(
     binary: &Path,
     plan: &Plan,
@@ -108,6 +111,7 @@ async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u
 struct ErrorTail(Vec<u8>);
 
 impl ErrorTail {
+    /// Reads standard error to its end, and keeps the last `TAIL_BYTES`.
     async fn follow(&mut self, mut errors: impl AsyncRead + Unpin) -> Result<(), Fault> {
         let mut total = 0;
         let mut buffer = [0; TAIL_BYTES];
@@ -126,7 +130,8 @@ impl ErrorTail {
         }
     }
 
-    /// The last lines, one sentence each. The finding escapes control characters.
+    /// The last non-empty lines, as sentences for the report. Control characters stay, because they are escaped later,
+    /// when the report becomes a finding.
     fn lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.0);
         let lines = text.lines().filter(|line| !line.trim().is_empty());

@@ -1,7 +1,7 @@
 //! Settings of the evaluators `command/NAME`, and checks that this machine can enforce them.
 //!
-//! The start and `config check` test the sandbox. If the kernel lacks a protection, the evaluator is refused, unless
-//! `may_lack` names that protection.
+//! The verifier tests the sandbox when it starts, and in `config check`. If the kernel lacks a protection, the
+//! evaluator is refused, unless `may_lack` names that protection.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,25 +27,26 @@ pub struct CommandConfig {
     pub program: PathBuf,
     /// Its arguments.
     pub arguments: Vec<String>,
-    /// Files and folders that it may read and execute, besides the system's programs and libraries.
+    /// Files and folders that the program may read and execute, besides the system's programs and libraries.
     pub read: Vec<PathBuf>,
-    /// Whether it may read the clone with the candidate.
+    /// Whether the program may read the clone with the candidate.
     pub clone: bool,
-    /// Whether it may connect to other machines.
+    /// Whether the program may connect to other machines.
     pub network: bool,
-    /// Time to wait for a free run and to run, in milliseconds. A later answer is no verdict.
+    /// Time limit in milliseconds, including the wait for other runs to end. A later answer does not count as a
+    /// verdict.
     pub deadline_ms: u64,
-    /// Concurrent runs. Further ones wait.
+    /// Maximum number of concurrent runs. Further runs wait.
     pub runs_max: usize,
-    /// Processor time of each of its processes, in seconds.
+    /// Processor time of each process of the program, in seconds.
     pub cpu_seconds_max: u64,
-    /// Address space of each of its processes, in bytes.
+    /// Address space of each process of the program, in bytes.
     pub memory_bytes_max: u64,
-    /// Most processes and threads at once.
+    /// Maximum number of processes and threads at once.
     pub processes_max: u64,
-    /// Largest file that it may write, in bytes.
+    /// Largest file that the program may write, in bytes.
     pub file_bytes_max: u64,
-    /// Protections that may be missing in the kernel: `files`, `signals`.
+    /// Protections without which the program may still run, if the kernel lacks them: `files`, `signals`.
     pub may_lack: Vec<Protection>,
 }
 
@@ -68,7 +69,7 @@ impl Default for CommandConfig {
     }
 }
 
-/// The environment of a command.
+/// What the verifier provides to a command evaluator, besides its settings.
 pub struct Host<'a> {
     /// The binary that contains the sandbox: [`sandbox::OWN_BINARY`].
     pub binary: &'a Path,
@@ -76,7 +77,7 @@ pub struct Host<'a> {
     pub hidden: &'a [PathBuf],
     /// The clones of candidates.
     pub quarantine: &'a Arc<Quarantine>,
-    /// The deadline of every evaluator.
+    /// The deadline that applies to every evaluator. The command's own `deadline_ms` must be shorter.
     pub deadline: Duration,
 }
 
@@ -155,6 +156,7 @@ impl CommandConfig {
         let readable = system.chain(self.read.iter().cloned()).chain([self.program.clone()]);
         for path in readable {
             let real = resolve_existing(&path);
+            // The readable path must neither contain a hidden path, nor lie inside one.
             let found = hidden.iter().find(|it| it.starts_with(&real) || real.starts_with(it));
             if let Some(found) = found {
                 let path = path.display();
@@ -169,12 +171,12 @@ impl CommandConfig {
 /// Resolves symbolic links in the existing part of a path. The data folder may not exist yet.
 fn resolve_existing(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let mut rest = Vec::new();
+    let mut missing_names = Vec::new();
     for ancestor in path.ancestors() {
         if let Ok(real) = ancestor.canonicalize() {
-            return rest.iter().rev().fold(real, |path, name| path.join(name));
+            return missing_names.iter().rev().fold(real, |path, name| path.join(name));
         }
-        rest.extend(ancestor.file_name());
+        missing_names.extend(ancestor.file_name());
     }
     path
 }

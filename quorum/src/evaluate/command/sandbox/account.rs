@@ -1,8 +1,9 @@
-//! Counts the processes and threads of a user. The kernel applies `RLIMIT_NPROC` to all of them together.
+//! Counts the processes and threads of a user. The kernel applies `RLIMIT_NPROC` to all of them together. So the
+//! sandbox sets that limit to this count plus the number of processes that the program may have.
 //!
-//! The verifier counts its own threads and passes the number on, because the sandbox cannot. The verifier holds keys
-//! and is therefore not dumpable: root owns its files below `/proc`, and `ProtectProc=invisible` hides it from other
-//! processes of its user.
+//! The verifier counts its own threads and passes the number on, because the sandbox cannot see them. The verifier
+//! holds keys, and has therefore marked itself as not dumpable. As a result, root owns its files below `/proc`, and
+//! `ProtectProc=invisible` hides it from other processes of its user.
 
 use std::{fs, io};
 
@@ -21,7 +22,7 @@ impl VerifierThreads {
         Ok(VerifierThreads { pid: std::process::id(), threads: threads.try_into().unwrap_or(u64::MAX) })
     }
 
-    /// Formats it as an argument for the sandbox's processes.
+    /// Formats both numbers as one argument for the sandbox's processes.
     pub(super) fn word(self) -> String {
         format!("{}/{}", self.pid, self.threads)
     }
@@ -37,6 +38,7 @@ impl VerifierThreads {
         for entry in fs::read_dir("/proc")? {
             let entry = entry?;
             let pid = entry.file_name().to_string_lossy().parse::<u32>();
+            // Skip the verifier, whose threads are already counted.
             if pid.is_ok_and(|pid| pid != self.pid) {
                 // A process that has just ended has no status and does not count.
                 let status = fs::read_to_string(entry.path().join("status")).unwrap_or_default();

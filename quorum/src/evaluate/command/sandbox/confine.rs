@@ -1,4 +1,4 @@
-//! Restricts the current process and then replaces it with the program.
+//! The inner process of the sandbox: restricts itself, and then replaces itself with the operator's program.
 //!
 //! The program cannot undo any restriction: limits cannot be raised again, and Landlock and seccomp only become
 //! stricter. Executing a setuid file gives it no new privileges.
@@ -19,7 +19,7 @@ use rustix::thread::clear_ambient_capability_set;
 use super::account::VerifierThreads;
 use super::{Fault, Limits, Plan, Protection, SYSTEM, system_calls};
 
-/// Devices without data of the machine.
+/// The devices that the program may read and write. They reveal nothing about the machine.
 const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
 /// `PATH` of the program.
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
@@ -57,29 +57,32 @@ pub(super) fn confine(plan: &Plan, verifier_threads: VerifierThreads) -> Result<
     limit(&plan.limits, verifier_threads)?;
     restrict(plan)?;
     system_calls::refuse(plan.network)?;
-    // Last, because this process needs more memory than many programs.
+    // Limit the memory last, because this process needs more memory than many programs are allowed.
     let memory = plan.limits.memory_bytes;
     lower_limit(Resource::As, memory, memory)
 }
 
-/// If the machine runs out of memory, the kernel kills the program before the verifier.
+/// Sets the highest out-of-memory score. If the machine runs out of memory, the kernel then kills the program before
+/// the verifier.
 fn prefer_for_oom_kill() -> io::Result<()> {
     let mut score = OpenOptions::new().write(true).open("/proc/self/oom_score_adj")?;
     score.write_all(b"1000")
 }
 
+/// Limits processor time, file size and the number of processes, and disables core dumps.
 fn limit(limits: &Limits, verifier_threads: VerifierThreads) -> Result<(), Fault> {
     let running = verifier_threads.running(getuid()).map_err(Fault::step("count this user's processes"))?;
     let processes = running.saturating_add(limits.processes);
-    // The soft limit sends a signal with its own name. The hard limit kills.
+    // At the soft limit the kernel sends SIGXCPU, which tells the keeper why the program has ended. The hard limit, one
+    // second later, kills a program that ignores this signal.
     lower_limit(Resource::Cpu, limits.cpu_seconds, limits.cpu_seconds + 1)?;
     lower_limit(Resource::Fsize, limits.file_bytes, limits.file_bytes)?;
     lower_limit(Resource::Nproc, processes, processes)?;
     lower_limit(Resource::Core, 0, 0)
 }
 
-fn lower_limit(resource: Resource, current: u64, maximum: u64) -> Result<(), Fault> {
-    let limit = Rlimit { current: Some(current), maximum: Some(maximum) };
+fn lower_limit(resource: Resource, soft: u64, hard: u64) -> Result<(), Fault> {
+    let limit = Rlimit { current: Some(soft), maximum: Some(hard) };
     setrlimit(resource, limit).map_err(Fault::step("set a limit"))
 }
 
@@ -92,9 +95,9 @@ fn restrict(plan: &Plan) -> Result<(), Fault> {
     let failed =
         |error: RulesetError| Fault::Step { what: "restrict files and signals", source: io::Error::other(error) };
     let read = AccessFs::from_read(ABI::V3);
-    let roots = SYSTEM.iter().map(Path::new);
-    let roots = roots.chain(plan.read.iter().map(AsRef::as_ref));
-    let roots = roots.chain([plan.program.as_path()]);
+    let readable_paths = SYSTEM.iter().map(Path::new);
+    let readable_paths = readable_paths.chain(plan.read.iter().map(AsRef::as_ref));
+    let readable_paths = readable_paths.chain([plan.program.as_path()]);
     let devices = AccessFs::ReadFile | AccessFs::WriteFile;
     Ruleset::default()
         .set_compatibility(level(Protection::Files))
@@ -105,7 +108,7 @@ fn restrict(plan: &Plan) -> Result<(), Fault> {
         .map_err(lacks(Protection::Signals))?
         .create()
         .map_err(failed)?
-        .add_rules(path_beneath_rules(roots, read))
+        .add_rules(path_beneath_rules(readable_paths, read))
         .map_err(failed)?
         .add_rules(path_beneath_rules(DEVICES, devices))
         .map_err(failed)?

@@ -1,8 +1,8 @@
 //! The keeper process: starts the program, kills all of its processes at the end, and deletes its folder.
 //!
-//! The end comes when the program exits, or when its output has no reader. The output has no reader after the
-//! verifier's deadline, and after the verifier itself was killed. The program cannot leave its process group. So one
-//! signal reaches all of its processes, even if it is forking.
+//! The run ends when the program exits, or when the verifier's end of an output pipe is closed. That happens at the
+//! verifier's deadline, and also if the verifier itself is killed. The program cannot leave its process group. So one
+//! signal reaches all of its processes, even while it is forking.
 
 use std::fs;
 use std::io;
@@ -39,7 +39,7 @@ pub(super) fn keep(mut plan: Plan, verifier_threads: VerifierThreads) -> Result<
         .map_err(Fault::step("start the sandbox"))?;
     let group = Pid::from_child(&program);
     let watched = wait_for_end(group);
-    // Kill before the program is reaped: until then no other process can get its number.
+    // Kill before the program is reaped: until then no other process can get its id, which is also the group's id.
     let killed = kill_process_group(group, Signal::KILL);
     let status = program.wait().map_err(Fault::step("reap the program"))?;
     // Reap the orphans until no child is left.
@@ -64,7 +64,8 @@ fn restore_permissions(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Closes files that the verifier's parent process left open.
+/// Closes all file descriptors except the three standard streams. The verifier's parent process may have left others
+/// open, and the program must not inherit them.
 fn close_inherited() -> io::Result<()> {
     let mut open = Vec::new();
     for entry in fs::read_dir("/proc/self/fd")? {
@@ -72,7 +73,7 @@ fn close_inherited() -> io::Result<()> {
         open.extend(name.to_str().and_then(|it| it.parse::<i32>().ok()));
     }
     for number in open.into_iter().filter(|number| *number > 2) {
-        // The descriptor that read the list is closed already.
+        // Ignore errors: the list includes the descriptor through which it was read, and that one is closed already.
         let _ = nix::unistd::close(number);
     }
     Ok(())
@@ -97,7 +98,8 @@ fn wait_for_end(program: Pid) -> io::Result<()> {
     }
 }
 
-/// Converts the program's exit status. Explains an end by signal, which is mostly a resource limit.
+/// Converts the program's exit status to the keeper's exit code. If a signal has ended the program, which usually means
+/// that it has reached a resource limit, also prints the reason to standard error.
 fn exit_code(status: ExitStatus) -> ExitCode {
     if let Some(signal) = status.signal() {
         let why = match Signal::from_named_raw(signal) {

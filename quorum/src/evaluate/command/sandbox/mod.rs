@@ -8,9 +8,10 @@
 //!     └ stops reading, or is killed ─▶ the keeper kills the group, reaps it and deletes the folder
 //! ```
 //!
-//! The verifier starts both by an internal subcommand, which no help page lists. A process restricts itself and then
-//! executes the program. So no code has to run between fork and exec, which would need `unsafe`. `docs/internals/sandbox.md`
-//! explains each protection, and what the sandbox does not prevent.
+//! Both processes are started by an internal subcommand, which no help page lists. The first is the *keeper*, which
+//! cleans up after the program. The second restricts itself and then executes the program. So no code has to run
+//! between fork and exec, which would need `unsafe`. `docs/internals/sandbox.md` explains each protection, and what the
+//! sandbox does not prevent.
 
 mod account;
 mod confine;
@@ -38,17 +39,17 @@ pub(super) struct Plan {
     pub(super) program: PathBuf,
     /// Its arguments.
     pub(super) arguments: Vec<String>,
-    /// Files and folders that it may read and execute, besides [`SYSTEM`].
+    /// Files and folders that the program may read and execute, besides [`SYSTEM`].
     pub(super) read: Vec<PathBuf>,
-    /// Folders that it may change, besides its private one. They outlive the run.
+    /// Folders that the program may change, besides its private folder. They outlive the run.
     #[serde(default)]
     pub(super) write: Vec<PathBuf>,
     /// The folder for temporary files. The keeper replaces it by the private folder of this run.
     pub(super) scratch: PathBuf,
-    /// Whether it may connect to other machines.
+    /// Whether the program may connect to other machines.
     pub(super) network: bool,
     pub(super) limits: Limits,
-    /// Protections that may be missing in the kernel.
+    /// Protections without which the program may still run, if the kernel lacks them.
     pub(super) may_lack: Vec<Protection>,
 }
 
@@ -88,15 +89,16 @@ pub(super) enum Fault {
     /// The kernel lacks a protection.
     #[error("this kernel cannot stop a program from {}", .0.against())]
     Lacks(Protection),
-    /// Limits do not apply to root.
+    /// The process runs as root, to whom the limits do not apply.
     #[error("a program never runs as root: start the verifier as another user")]
     Root,
-    /// The arguments are not those of this build's verifier.
+    /// The arguments are not in the form that this build passes, for example because a person has typed the subcommand.
     #[error("`{SUBCOMMAND}` is an internal command of the verifier")]
     NotForPeople,
 }
 
 impl Protection {
+    /// The end of the message of `Fault::Lacks`: what this protection prevents, and what the operator can do.
     fn against(self) -> &'static str {
         match self {
             Protection::Files => {
@@ -112,6 +114,7 @@ impl Protection {
 }
 
 impl Fault {
+    /// Returns a function for `map_err` that reports the error as a failure to do `what`.
     fn step<E: Into<io::Error>>(what: &'static str) -> impl Fn(E) -> Fault {
         move |source| Fault::Step { what, source: source.into() }
     }
@@ -124,7 +127,7 @@ enum Stage {
     Keep,
     /// Restricts itself and executes the program.
     Enter,
-    /// Restricts itself and exits, to test whether this machine supports it.
+    /// Restricts itself and exits, to test whether this machine supports the restrictions.
     Try,
 }
 
@@ -145,7 +148,7 @@ impl Stage {
         command
             .arg(SUBCOMMAND)
             .arg(self.word())
-            // Always valid: all paths and texts come from a configuration in UTF-8.
+            // Encoding cannot fail, because all paths and texts come from a configuration in UTF-8.
             .arg(serde_json::to_string(plan).unwrap_or_default())
             .arg(verifier_threads.word())
             .current_dir("/");
@@ -180,7 +183,8 @@ pub(super) fn probe(binary: &Path, plan: &Plan) -> Result<(), String> {
     }
 }
 
-/// Runs a process of the sandbox, if this process was started as one.
+/// If this process was started with the internal subcommand, runs that stage of the sandbox and returns its exit code.
+/// Otherwise returns `None`, and the caller starts as usual.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
     let mut arguments = arguments.into_iter().skip(1);
     if arguments.next()? != SUBCOMMAND {

@@ -59,7 +59,7 @@ const REFUSED_FOR_OTHER_PROCESSES: &[i64] = &[
     libc::SYS_sched_setscheduler,
 ];
 
-/// Missing in the C library's list. The numbers are the same on all architectures.
+/// The numbers of two system calls that the crate `libc` does not list. They are the same on all architectures.
 const FCHMODAT2: i64 = 452;
 const SETXATTRAT: i64 = 463;
 
@@ -79,24 +79,24 @@ pub(super) fn refuse(network: bool) -> Result<(), Fault> {
 
 fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     let mut rules: BTreeMap<i64, Vec<SeccompRule>> = BTreeMap::new();
-    // A call is refused if one of its rules matches. An empty list refuses it always.
+    // A call is refused if one of its rules matches. A call with an empty list of rules is always refused.
     rules.extend(ALWAYS_REFUSED.iter().map(|call| (*call, vec![])));
     for call in REFUSED_FOR_OTHER_PROCESSES {
-        rules.insert(*call, vec![unless(&[0])?]);
+        rules.insert(*call, vec![unless_first_argument_in(&[0])?]);
     }
-    let socket = if network {
+    let socket_rules = if network {
         // Local sockets stay refused, because they lead to services of this machine.
-        vec![unless(&[libc::AF_INET, libc::AF_INET6])?]
+        vec![unless_first_argument_in(&[libc::AF_INET, libc::AF_INET6])?]
     } else {
         vec![]
     };
-    rules.insert(libc::SYS_socket, socket);
-    // A socket of a datagram pair can send to any local service that has a name.
+    rules.insert(libc::SYS_socket, socket_rules);
+    // Refuse pairs of datagram sockets, because such a socket can also send to any local socket that has a name.
     let pairs = [libc::SOCK_DGRAM, libc::SOCK_RAW].map(of_type);
     rules.insert(libc::SYS_socketpair, pairs.into_iter().collect::<Result<_, _>>()?);
     if let Some(bit) = X32_BIT {
-        let twins: Vec<_> = rules.iter().map(|(call, rule)| (call | bit, rule.clone())).collect();
-        rules.extend(twins);
+        let x32_rules: Vec<_> = rules.iter().map(|(call, rule)| (call | bit, rule.clone())).collect();
+        rules.extend(x32_rules);
     }
     let refused = SeccompAction::Errno(libc::EPERM as u32);
     SeccompFilter::new(rules, SeccompAction::Allow, refused, std::env::consts::ARCH.try_into()?)?.try_into()
@@ -104,14 +104,14 @@ fn filter(network: bool) -> Result<BpfProgram, seccompiler::BackendError> {
 
 /// Matches sockets of this type, with any flags in the second argument.
 fn of_type(socket: i32) -> Result<SeccompRule, seccompiler::BackendError> {
-    const TYPE: u64 = 0xf;
+    const TYPE_MASK: u64 = 0xf;
     let kind = u64::from(socket.unsigned_abs());
-    let masked = SeccompCmpOp::MaskedEq(TYPE);
+    let masked = SeccompCmpOp::MaskedEq(TYPE_MASK);
     SeccompRule::new(vec![SeccompCondition::new(1, SeccompCmpArgLen::Dword, masked, kind)?])
 }
 
 /// Matches unless the first argument is one of `allowed`.
-fn unless(allowed: &[i32]) -> Result<SeccompRule, seccompiler::BackendError> {
+fn unless_first_argument_in(allowed: &[i32]) -> Result<SeccompRule, seccompiler::BackendError> {
     let conditions = allowed.iter().map(|value| {
         let value = u64::from(value.unsigned_abs());
         SeccompCondition::new(0, SeccompCmpArgLen::Dword, SeccompCmpOp::Ne, value)
