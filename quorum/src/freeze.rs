@@ -31,8 +31,8 @@ impl FreezeError {
 }
 
 /// Returns the intent if the receipt proves that it is frozen.
-pub(crate) fn frozen(policy: &Policy, text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
-    let receipt = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from)?;
+pub(crate) fn frozen(policy: &Policy, receipt_text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
+    let receipt = Receipt::parse(receipt_text.as_bytes()).map_err(ReceiptError::from)?;
     receipt::verify_for(&receipt, policy, RequiredSigners::Nodes)?;
     let other = |error: &dyn std::fmt::Display| FreezeError::Other(error.to_string());
     let proof = FreezeProof::of_verified_leaf(&receipt.leaf).map_err(|error| other(&error))?;

@@ -1,6 +1,10 @@
 //! The verifier's metrics. They are explained in docs/reference/metrics.md.
 //!
-//! A vote stays secret until the verifier opens it. So its verdict is counted only then.
+//! A ballot has three rounds: the verifier sends a sealed vote, opens that vote, and signs its share of the decision. A
+//! vote stays secret until the verifier opens it. So its verdict is counted only then.
+//!
+//! A *commitment* is the public part of a one-time nonce for a signature share. It counts as *burned* as soon as the
+//! verifier has issued it. A *session* is a ballot that the verifier keeps in memory.
 
 use std::time::Duration;
 
@@ -75,14 +79,17 @@ pub(crate) struct VerifierMetrics {
 
 /// What one step has added to a ballot's record.
 pub(crate) struct BallotProgress {
+    /// Whether this step has cast the vote.
     cast: bool,
+    /// Number of commitments that this step has issued.
     burned: usize,
     /// The vote, if this step opened it.
     pub(crate) opened: Option<VoteV1>,
 }
 
 impl BallotProgress {
-    /// Compares the effects with the stored record. Returns `None` if they write no ballot.
+    /// Compares the ballot record that `effects` write with the record `before` the step. Returns `None` if the effects
+    /// write no ballot record.
     pub(crate) fn of(before: Option<&BallotRecordV1>, effects: &[VerifierEffect]) -> Option<BallotProgress> {
         let rows = effects.iter().filter_map(|effect| match effect {
             VerifierEffect::Persist(rows) => Some(rows),
@@ -93,8 +100,9 @@ impl BallotProgress {
             _ => None,
         });
         let after = ballots.next()?;
-        let earlier = before.map_or(0, |it| it.issues.len());
-        let issued = after.issues.iter().skip(earlier);
+        // Each issue is one batch of commitments. Count only the batches that this step has added.
+        let issues_before = before.map_or(0, |it| it.issues.len());
+        let issued = after.issues.iter().skip(issues_before);
         let commitments = issued.filter_map(|issue| {
             SigningCommitmentsV1::from_canonical(&issue.commitments.body.0).ok().map(|issue| issue.commitments.len())
         });

@@ -1,4 +1,5 @@
-//! Reads the journal to its end for a verifier that has no seat in the roster it knows.
+//! At the start, reads the journal for a verifier that has no seat in the latest roster that it knows. A later roster
+//! may give it a seat.
 //!
 //! A change of the verifier set, or an act of the root, can seat a verifier that the genesis does not name. Receipts
 //! prove each roster change up to the current roster, and a majority of the nodes confirms the end of the journal. So
@@ -14,18 +15,19 @@ use crate::process::VerifierParts;
 use crate::start::StartFailure;
 use crate::store::{self, FollowedV1};
 
-/// Reads the journal until a roster seats this verifier, or until the end that a majority confirms. Then it stores what
-/// it has proven. It retries until a majority answers.
+/// Reads the journal until a roster seats this verifier, or up to the end that a majority of the nodes confirms.
+/// Retries until a majority answers, and then stores the proven state. Returns that state, and the index of the leaf at
+/// which reading must continue.
 ///
 /// # Errors
 /// [`StartFailure`] if no node address can be used, or the store fails.
 pub(crate) async fn catch_up<S: Store>(
     parts: &mut VerifierParts<S>,
     trust: Trust,
-    next: u64,
+    next_leaf: u64,
 ) -> Result<(Trust, u64), StartFailure> {
     let dialer = Dialer::new(parts.credentials.clone());
-    let mut follower = Follower::new(&dialer, &parts.nodes, trust, next)?;
+    let mut follower = Follower::new(&dialer, &parts.nodes, trust, next_leaf)?;
     tracing::info!("no seat in the known roster: reading the journal for a newer one");
     let own_name = parts.credentials.identity().name.clone();
     let own_key = parts.vote_key.public_key();
@@ -37,9 +39,9 @@ pub(crate) async fn catch_up<S: Store>(
     let _ = catch_up_and_check(&mut follower, names_this_verifier, &mut parts.rng).await;
     let trust = follower.trust().clone();
     // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
-    let next = 0;
-    let followed = FollowedV1 { next, trust: trust.kept().clone() };
+    let next_leaf = 0;
+    let followed = FollowedV1 { next: next_leaf, trust: trust.kept().clone() };
     let store = parts.store.clone();
     world::blocking(move || store::save_followed(&store, &followed)).await?;
-    Ok((trust, next))
+    Ok((trust, next_leaf))
 }

@@ -5,13 +5,13 @@
 //!
 //! ```text
 //!   every second ─▶ send the remembered beat ─▶ the sentinel compares it with its outbox
-//!     it continues that state ─▶ it answers its current beat ─▶ remember that one, if it is longer
-//!     it does not             ─▶ it answers nothing          ─▶ keep the old beat, and sign no decision
+//!     the outbox extends that beat ─▶ the answer is the current beat ─▶ remember it, if the outbox has grown
+//!     the outbox does not          ─▶ the answer is empty            ─▶ keep the old beat, and sign no decision
 //! ```
 //!
-//! The sentinel's other memories may have been rolled back with its disk, so the verifiers keep this copy. A remembered
-//! beat is signed by the sentinel. It therefore proves to any third party that the RED existed. A verifier that lags
-//! behind, or that has lost its disk, cannot accuse an honest sentinel.
+//! The sentinel's own records may be rolled back together with its outbox, so each verifier keeps a beat.
+//! A remembered beat is signed by the sentinel. It therefore proves to any third party that the RED existed. A verifier
+//! that lags behind, or that has lost its disk, cannot accuse an honest sentinel.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,11 +50,13 @@ enum Answer {
     NotBySentinel,
 }
 
-/// Compares the sentinel's answer with the remembered beat. An empty answer means that the sentinel does not know it.
+/// Compares the sentinel's answer with the remembered beat. An empty answer means that the sentinel's outbox does not
+/// contain the state that the remembered beat describes.
 fn compare(remembered: Option<&Envelope>, answer: &[u8], sentinel: &PublicKey) -> Answer {
     if answer.is_empty() {
         return Answer::Contradicts;
     }
+    // Reads the outbox's length (its epoch) and root hash from a beat, if the sentinel has signed the beat.
     let outbox_state = |it: &Envelope| {
         let beat = it.open::<SentinelBeatV1>().ok();
         let beat = beat.filter(|beat| beat.key() == sentinel)?;
@@ -79,7 +81,7 @@ pub(crate) struct OutboxMemory<S> {
     pub(crate) store: S,
     /// Key of the sentinel in the roster in force.
     pub(crate) sentinel: PublicKey,
-    /// Does not sign while the outbox differs.
+    /// The signer, which must sign no decision while the outbox contradicts the remembered beat.
     pub(crate) signer: Arc<Signer<S>>,
     pub(crate) alarm: Alarm,
 }
@@ -129,6 +131,7 @@ impl<S: Store> OutboxMemory<S> {
     }
 }
 
+/// Sends the remembered beat to the sentinel, and returns the bytes of its answer. `None` if it does not answer.
 async fn ask(link: &Link, remembered: Option<&Envelope>) -> Option<Vec<u8>> {
     type Sentinel = client_type!(SentinelClient);
     let mut sentinel: Sentinel = SentinelClient::with_interceptor(link.channel(), link.interceptor());

@@ -1,8 +1,9 @@
-//! The three other verifiers: connections to them, and the memory of each other's boots.
+//! Connects to the three other verifiers (the *peers*), and exchanges boot claims with them. A *boot* is one numbered
+//! start of a verifier, and a *claim* is the verifier's signed statement of its boot.
 //!
 //! ```text
 //!   claim (signed number of this boot) ─▶ each peer ─▶ the latest claim of this verifier that the peer remembers
-//!       two peers remember no later one ─▶ this boot may vote        one remembers a later one ─▶ stop
+//!       two peers remember no later boot ─▶ this boot may vote        any peer remembers a later boot ─▶ stop
 //! ```
 //!
 //! A rolled back or copied disk has forgotten votes and nonces, but peers remember the later boots. Once a peer proves
@@ -57,7 +58,8 @@ impl Peer {
         Ok(Peer { verifier_id: verifier.verifier_id.clone(), identifier: verifier.identifier, client })
     }
 
-    /// Sends a ceremony message. Returns the peer's refusal, if any, or `None` if the peer did not answer.
+    /// Sends a ceremony message. Returns whether the peer has accepted or refused it, or `None` if the peer did not
+    /// answer.
     pub(crate) async fn ceremony(&self, message: v1::ceremony_request::Message) -> Option<Result<(), Refusal>> {
         let request = v1::CeremonyRequest { message: Some(message) };
         let mut client = self.client.clone();
@@ -65,11 +67,13 @@ impl Peer {
         let answer = call.ok()?.ok()?.into_inner();
         Some(match answer.refusal {
             None => Ok(()),
-            // A newer version can send a code that is unknown here. It still refuses.
+            // A newer version can send a code that is unknown here. Treat it as a refusal too.
             Some(code) => Err(code.parse().unwrap_or(Refusal::NotSupported)),
         })
     }
 
+    /// Sends this verifier's claim. Returns the latest claim of this verifier that the peer remembers, or `None` if the
+    /// call fails.
     async fn boot(&self, claim: Vec<u8>) -> Option<Vec<u8>> {
         let mut client = self.client.clone();
         let request = v1::BootRequest { claim };
@@ -164,16 +168,18 @@ impl<S: Store> Boots<S> {
         is_latest
     }
 
-    /// Whether `theirs` is this boot or an earlier one of this verifier. A later boot, or another boot with the same
-    /// number, proves that the store was rolled back or copied. Then this process stops, and the store is never used
-    /// again.
+    /// Whether this boot is the latest one, given the boot `theirs` of this verifier that `who` (a peer or the journal)
+    /// remembers. `evidence` is the signed claim of `theirs`.
+    ///
+    /// A later boot, or another boot with the same number, proves that the store was rolled back or copied. Then this
+    /// process stops, and the store is never used again.
     pub(crate) async fn is_latest(&self, who: &str, theirs: &BootClaimV1, evidence: &Envelope) -> bool {
         let ours = self.own.record();
         let is_later =
             theirs.generation > ours.generation || (theirs.generation == ours.generation && theirs.boot != ours.boot);
         if is_later {
-            // Store the proof first. The next boot gets a higher number than any that a peer remembers, and would pass
-            // this check.
+            // Store the proof before stopping. Each restart raises the boot number, so without the proof a later boot
+            // could overtake the remembered number, and pass this check.
             let store = self.store.clone();
             let evidence = evidence.clone();
             let saved = world::blocking(move || store::save_rollback(&store, &evidence)).await;
@@ -190,7 +196,8 @@ impl<S: Store> Boots<S> {
     }
 }
 
-/// Sends the claim of this boot to every peer until all have confirmed it.
+/// Sends the claim of this boot to every peer until all have confirmed it. Tells the signer as soon as `CONFIRMATIONS`
+/// peers have confirmed it.
 pub(crate) async fn announce_boot<S: Store>(
     boots: Arc<Boots<S>>,
     signer: Arc<Signer<S>>,

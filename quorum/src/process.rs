@@ -5,6 +5,9 @@
 //!     └─ not in the known roster: read the journal to its end, then look again
 //! ```
 //!
+//! A *seat* is this verifier's entry in the roster. The *terms* are the roster and rules under which it votes. `Trust`
+//! is what receipts from the journal have proven to it so far.
+//!
 //! The boot number is durable before the verifier sends anything, so a rolled back store can be detected. The start
 //! does not wait for peers or nodes. Until they have confirmed this boot, the verifier refuses to vote.
 
@@ -66,7 +69,7 @@ pub struct VerifierParts<S> {
     pub witness_key: SigningKey,
     /// Decrypts the key shares in the store.
     pub passphrase: Passphrase,
-    /// The work to derive a key from the passphrase. Used only if the store is new.
+    /// The cost of deriving a key from the passphrase. Used only if the store is new.
     pub stretch_cost: StretchCost,
     /// The evaluators, which judge each intent.
     pub panel: Panel,
@@ -210,6 +213,7 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
     });
     let (stored, shares, witness_record, counts_boots) = reading.await?;
     let share_epoch = stored.share_epoch;
+    // Start without a key share, because a share is activated later. The effects store the number of this boot.
     let (verifier, effects) = Verifier::start(terms.clone(), seat.clone(), None, &stored)?;
     let writer = BallotWriter::new(parts.store.clone(), Arc::clone(&vault));
     driver::run_effects(&writer, effects, None).await?;
@@ -290,9 +294,12 @@ struct Assembled<S> {
     rng: ChaCha20Rng,
 }
 
-/// The kept head of the root's last replacement, unless a later recovery may have lost it.
+/// Returns the head of the journal that the root named when it last replaced lost parties. A new witness cosigns only a
+/// journal that extends this *kept head*. Returns `None` if there was no replacement, or if a later recovery may have
+/// lost that head.
 fn kept_head(trust: &Trust) -> Option<JournalHeadV1> {
     let replacement = trust.in_force().roster.replacement()?;
+    // Every roster before a recovery has a number of at most `last_number`.
     let is_of_this_history =
         trust.history_start().is_none_or(|it| it.recovery.last_number < replacement.roster_epoch.0);
     is_of_this_history.then_some(replacement.kept)
@@ -444,9 +451,10 @@ impl<S: Store> Assembled<S> {
             running.spawn(ceremony::deliver_messages(Arc::clone(&ceremony_runner), peer.clone()));
         }
         if leads_ceremony {
-            let journal = Arc::clone(&activation);
+            let shared_activation = Arc::clone(&activation);
             let boots = Arc::clone(&context.boots);
-            let may_begin = move || journal.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
+            let may_begin =
+                move || shared_activation.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
             let ceremony_task = ceremony::lead(Arc::clone(&ceremony_runner), nodes.clone(), may_begin);
             running.spawn(ceremony_task);
         } else if let Some(leader) = peers.iter().find(|it| it.identifier == 1) {
@@ -473,8 +481,8 @@ fn sentinel(dialer: &Dialer, terms: &Terms, address: Option<&str>) -> Result<Opt
     dialer.channel(address, &peer).map(Some)
 }
 
-/// Warns of configured addresses whose names are not in the roster. This is no error, because a verifier may join later
-/// or may have left. But a mistyped name looks the same.
+/// Warns of configured addresses whose names are not in the roster. This is not an error, because a verifier may join
+/// later or may have left. But the name could also be mistyped, so it deserves a warning.
 fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, terms: &Terms, own: &VerifierId) {
     let is_peer = |name: &String| {
         let mut all = terms.roster().verifiers.iter();
@@ -485,8 +493,10 @@ fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, terms: &Terms, ow
     }
 }
 
-/// The signed claim that announces this boot to the peers and the journal. Waits for an absent token.
+/// The signed claim that announces this boot to the peers and the journal. If the key is on a hardware token that is
+/// absent, waits until the token signs.
 async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaimV1> {
+    // A random id. It distinguishes two boots that have the same number, as happens with a copied disk.
     let mut boot = Digest::ZERO;
     rng.fill_bytes(&mut boot.0);
     let claim = BootClaimV1 {

@@ -36,7 +36,7 @@ use crate::witness::{StoredWitness, WitnessReply};
 /// The methods of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
-    /// The public key package, and whether this verifier can sign.
+    /// Asks for the public key package, and whether this verifier can sign.
     Key,
     /// Asks for a sealed vote: the digest of the signed vote.
     Ballot,
@@ -44,18 +44,19 @@ pub(crate) enum Call {
     Open,
     /// Asks for a share of the signature under a decision.
     Sign,
-    /// The evaluators' reasons for an opened vote.
+    /// Asks for the evaluators' reasons for an opened vote.
     Findings,
     /// Advises persons on an intent that they decide.
     Advise,
-    /// Names a landing that may soon be frozen.
+    /// A *hint*: announces a landing that may soon be frozen, so that the verifier can fetch it early.
     Prefetch,
     /// Cosigns a head of the journal.
     Witness,
-    /// The claim of a peer's boot.
+    /// Delivers a peer's signed claim of its boot.
     Boot,
+    /// Delivers a message of the key ceremony.
     Ceremony,
-    /// What this verifier remembers, for the recovery of a lost journal.
+    /// Asks what this verifier remembers, for the recovery of a lost journal.
     Last,
 }
 
@@ -80,9 +81,9 @@ pub(crate) const CONNECTING_ROLES: [Role; 3] = [Role::Node, Role::Verifier, Role
 
 /// Concurrent calls of one node or peer. A leader works on 32 intents at once, with a few calls for each.
 const CALLS_PER_CALLER_MAX: usize = 128;
-/// Largest request, in bytes. A ballot contains the intent twice: itself, and in its freeze receipt.
+/// Largest request, in bytes. A ballot contains the intent twice: directly, and in its freeze receipt.
 const CALL_BYTES_MAX: usize = 1 << 20;
-/// Most evidence files of one early fetch.
+/// Maximum number of evidence files that are taken from one hint.
 const HINTED_FILES_MAX: usize = 16;
 /// Time that calls get to finish after the evaluators' deadline, when the process stops.
 const DRAIN_MARGIN: Duration = Duration::from_secs(5);
@@ -222,6 +223,7 @@ fn witnessed(reply: WitnessReply) -> v1::WitnessResponse {
     let result = match reply {
         WitnessReply::Cosigned(line) => Wire::Cosignature(line.to_string()),
         WitnessReply::Last(last) => Wire::Last(last.to_string()),
+        // On the wire, an empty last head asks for a proof from size 0. `Begin` is only used after a recovery.
         WitnessReply::Begin(0) => Wire::Last(String::new()),
         WitnessReply::Begin(size) => Wire::Begin(size),
         WitnessReply::Refused(why) => {

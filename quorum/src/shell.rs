@@ -14,7 +14,8 @@ use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_service::store::{DataFolder, RedbStore};
 
-/// Runs the program `redlatch-verifier` with the arguments of this process.
+/// Runs the program `redlatch-verifier` with the arguments of this process. With an internal subcommand, the program
+/// runs as a stage of the evaluators' sandbox. Otherwise it starts the service.
 pub fn main() -> std::process::ExitCode {
     crate::evaluate::command::sandbox::main(std::env::args_os())
         .unwrap_or_else(redlatch_service::shell::main::<Verifier>)
@@ -77,9 +78,10 @@ impl Service for Verifier {
         let data = config.data;
         let store = world::blocking(move || RedbStore::open(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
-        let memory = store.clone();
+        let shared_store = store.clone();
         let genesis = (config.genesis.as_path(), &files.genesis);
-        let is_empty = move || knows_no_journal(&memory);
+        let is_empty = move || knows_no_journal(&shared_store);
+        // In a production organism, tell the nodes in the background that this verifier agrees to the founding bundle.
         founding::agree(genesis, dialer, &config.nodes, files.vote_key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = VerifierProcess::start(VerifierParts {

@@ -1,4 +1,6 @@
-//! Votes on intents and signs decisions. Votes and opened sheets are stored before they are sent.
+//! Votes on intents and signs decisions, when the coordinator calls. A *sheet* is the coordinator's list of the sealed
+//! votes that count in a ballot. The signer stores its vote, and the sheet for which it opens the vote, before it
+//! answers.
 //!
 //! The rules are in [`redlatch_ballot::verifier`]. This file adds the store, the receipts and the evaluators. In a
 //! ballot, a verifier first sends its vote sealed (as a digest), then opens it, then signs the decision.
@@ -8,12 +10,12 @@
 //!                                                        └─ no ─▶ evaluate, while other calls run ─▶ vote
 //! ```
 //!
-//! A rolled back disk has forgotten votes and nonces, so the verifier could vote twice. So it answers no ballot before
-//! two peers have confirmed that this is its latest boot, and the journal has counted it. After a failed write it
-//! answers nothing more.
+//! A rolled back disk has forgotten votes and nonces, so the verifier could vote twice. Therefore it answers no ballot
+//! until two peers have confirmed that this is its latest boot, and the journal has recorded (*counted*) the boot.
+//! After a failed write it answers nothing more.
 //!
-//! The state is locked only while it changes, and not while the disk syncs. So ballots do not wait for each other. The
-//! steps of one ballot do: each begins after the writes of the one before are durable.
+//! The state is locked only while it changes, and not while the disk syncs. So ballots do not wait for each other.
+//! Within one ballot, each step waits until the writes of the previous step are durable.
 
 pub(crate) mod advice;
 
@@ -58,8 +60,8 @@ use crate::vault::Vault;
 /// Why a coordinator gets no vote.
 #[derive(Debug)]
 pub(crate) enum VoteError {
-    /// The request is refused, and nothing has changed. If the verifier has opened another sheet before, this contains
-    /// it.
+    /// The request is refused, and nothing has changed. If the reason is that the verifier has already opened its vote
+    /// for another sheet, the second field contains that sheet.
     Refused(Refusal, Option<SealSheetV1>),
     /// Temporarily unavailable, with the reason.
     Unavailable(&'static str),
@@ -197,7 +199,8 @@ impl<S: Store> Signer<S> {
         !self.outbox_differs.swap(!is_trusted, Ordering::AcqRel)
     }
 
-    /// Applies new terms, with the share of the quorum key if the store has one.
+    /// Switches to the roster and rules that the journal has put into force. `share` is this verifier's share of the
+    /// quorum key, if the store has one.
     pub(crate) async fn adopt(&self, trust: &Trust, terms: Terms, share: Option<KeyShare>) {
         self.compare_build(trust.in_force());
         self.policy.follow(trust.policy());
@@ -220,7 +223,9 @@ impl<S: Store> Signer<S> {
         state.public.clone()
     }
 
-    /// Compares this build with the proven list: before the verifier serves, and after each change.
+    /// Looks up this executable in the roster's list of approved builds, and records whether the boot policy refuses
+    /// it.
+    /// Runs before the verifier serves, and after each change of the terms.
     fn compare_build(&self, InForceV1 { roster, kernel, .. }: &InForceV1) {
         let build = build_id().parse().unwrap_or(Digest::ZERO);
         let seat = roster.verifiers.iter().find(|it| it.verifier_id == self.verifier_id);
@@ -232,7 +237,8 @@ impl<S: Store> Signer<S> {
         }
     }
 
-    /// A refused build neither votes nor advises. It still witnesses, because the proof of a new list needs witnesses.
+    /// Fails if the boot policy refuses this build. Such a verifier neither votes nor advises. It still acts as a
+    /// witness, because the receipt that proves a new list of builds needs witnesses.
     fn check_build(&self) -> Result<(), VoteError> {
         if self.is_build_refused.load(Ordering::Acquire) {
             Err(VoteError::Unavailable("the boot policy refuses the build of this verifier"))
@@ -246,7 +252,8 @@ impl<S: Store> Signer<S> {
         self.state.lock().await.ok()?.judged.clone()
     }
 
-    /// Probes the sources of the evaluators. Never returns.
+    /// Tests again and again whether the evaluators can fetch from their repositories, and records the results in
+    /// `faults`. Never returns.
     pub(crate) async fn probe_sources(self: Arc<Self>, faults: Faults) {
         let stage = self.policy.now().origin().stage;
         let mut pause = Faults::RETRY_PAUSE;
@@ -261,8 +268,8 @@ impl<S: Store> Signer<S> {
         }
     }
 
-    /// Probes the sources that are new to this process, so that their histories are fetched at once. Only
-    /// [`Signer::probe_sources`] reports faults, because a new repository may not exist yet.
+    /// Probes the repositories that are new to this process, so that their git histories are fetched at once. Failures
+    /// are ignored here, because a new repository may not exist yet. Only [`Signer::probe_sources`] reports faults.
     fn fetch_new_sources(&self, state: &SignerState, added: &BTreeMap<Name, Text>) {
         let is_starting = state.constitution.is_none();
         let is_new = |name: &str| added.keys().any(|it| it.as_str() == name && !state.added.contains_key(it));
@@ -306,26 +313,31 @@ impl<S: Store> Signer<S> {
             tracing::warn!(%error, "refused a ballot: its freeze is not proven");
             error.refusal()
         })?;
-        let asked = CommitmentRequest { term: packet.term, fresh: packet.fresh };
+        let commitment_request = CommitmentRequest { term: packet.term, fresh: packet.fresh };
         let digest = frozen.digest();
         let locks = self.intent_locks(digest);
         let answer = {
             let _guard = locks.evaluation.lock().await;
             failpoint::reach("verifier.vote");
-            self.vote(Arc::new(frozen), asked).await
+            self.vote(Arc::new(frozen), commitment_request).await
         };
         failpoint::reach("verifier.sealed");
         self.release_intent(&digest, locks);
         answer
     }
 
-    async fn vote(&self, frozen: Arc<FrozenIntent>, asked: CommitmentRequest) -> Result<Answer, VoteError> {
+    /// Returns the sealed vote on an intent. Runs the evaluators only if the verifier has not voted on it before.
+    async fn vote(
+        &self,
+        frozen: Arc<FrozenIntent>,
+        commitment_request: CommitmentRequest,
+    ) -> Result<Answer, VoteError> {
         let digest = frozen.digest();
         // A fresh value for the evaluators, not a signing nonce.
         let mut nonce = Digest::ZERO;
         let answer_or_evaluate = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
             let SignerState { verifier, rng, .. } = state;
-            match verifier.handle_packet(&frozen, asked, stored, rng)? {
+            match verifier.handle_packet(&frozen, commitment_request, stored, rng)? {
                 Next::Evaluate => {
                     rng.fill_bytes(&mut nonce.0);
                     Ok(None)
@@ -341,20 +353,20 @@ impl<S: Store> Signer<S> {
             return Err(VoteError::Unavailable("an evaluator has run out of time"));
         };
         let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
-        // The log must not contain the verdict before the sheet is fixed.
+        // The log must not contain the verdict before the sheet is fixed, because the vote is secret until then.
         tracing::info!({ INTENT_ID } = %digest, "voting");
         let cast = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
             let SignerState { verifier, rng, .. } = state;
-            let effects = verifier.cast(&frozen, evaluation, asked, stored, rng)?;
+            let effects = verifier.cast(&frozen, evaluation, commitment_request, stored, rng)?;
             Ok(Some(effects))
         };
-        let found = NewFindings { frozen: Arc::clone(&frozen), findings, rejects_on_merits };
-        let answer = self.step(digest, Some(found), cast).await;
+        let new_findings = NewFindings { frozen: Arc::clone(&frozen), findings, rejects_on_merits };
+        let answer = self.step(digest, Some(new_findings), cast).await;
         self.active_evaluations.end(&frozen);
         answer?.ok_or(STOPPING)
     }
 
-    /// Opens a sheet, the list of sealed votes that count: returns this verifier's vote.
+    /// Reveals this verifier's vote in answer to a sheet, the list of sealed votes that count.
     pub(crate) async fn open(&self, sheet: &[u8]) -> Result<Answer, VoteError> {
         self.check_may_sign()?;
         let sheet = SealSheetV1::from_canonical(sheet).map_err(|_| Refusal::NotCanonical)?;
@@ -390,17 +402,19 @@ impl<S: Store> Signer<S> {
         world::blocking(move || store::opened_findings(&store, &digest)).await.map_err(|error| self.failed(&error))
     }
 
-    /// Makes one call on the state and carries out its effects. Writes `found` with the vote that refers to it.
+    /// Runs one step of a ballot: passes the state and the ballot's stored record to `call`, and carries out the
+    /// effects that `call` returns. Stores `new_findings` in the same write as the vote that refers to them. Returns
+    /// `None` if the step has produced no answer.
     async fn step(
         &self,
         digest: IntentDigest,
-        found: Option<NewFindings>,
+        new_findings: Option<NewFindings>,
         call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let locks = self.intent_locks(digest);
         let answer = {
             let _guard = locks.step.lock().await;
-            self.locked_step(digest, found, call).await
+            self.locked_step(digest, new_findings, call).await
         };
         self.release_intent(&digest, locks);
         answer
@@ -410,7 +424,7 @@ impl<S: Store> Signer<S> {
     async fn locked_step(
         &self,
         digest: IntentDigest,
-        found: Option<NewFindings>,
+        new_findings: Option<NewFindings>,
         call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let stored = self.ballot_record(digest).await?;
@@ -423,14 +437,15 @@ impl<S: Store> Signer<S> {
         let Some(effects) = effects else {
             return Ok(None);
         };
-        // The state is not locked any more, so it does not notice a panic during the write.
+        // A panic while the state is locked stops the process. The lock is released here, so the write needs its own
+        // guard.
         let _stop_on_panic = StopOnPanic(&self.alarm);
         let progress = BallotProgress::of(stored.as_ref(), &effects);
         let opened = progress.as_ref().and_then(|it| it.opened.as_ref());
-        let opened = opened.map(|vote| vote.findings_digest);
+        let opened_findings_digest = opened.map(|vote| vote.findings_digest);
         // The metrics need the findings of an opened vote. They are read while the disk syncs.
-        let written = driver::run_effects(&self.writer, effects, found);
-        let (answer, findings) = join(written, self.own_findings(opened)).await;
+        let written = driver::run_effects(&self.writer, effects, new_findings);
+        let (answer, findings) = join(written, self.own_findings(opened_findings_digest)).await;
         let answer = answer.map_err(|error| self.failed(&error))?;
         let findings = findings.map_err(|error| self.failed(&error))?;
         // The write of another ballot may have failed meanwhile.
@@ -471,14 +486,16 @@ impl<S: Store> Signer<S> {
 
     /// Runs the evaluators on what this verifier knows about the intent. Returns `None` after a timeout.
     ///
-    /// The queue retries a ballot that lacks votes. A rejection stays, so that a retry gives the commit no second chance.
+    /// If a ballot lacks votes, the queue retries the same commit with a new intent. If this verifier has already
+    /// rejected that commit on its merits, it repeats the stored findings, so that a retry gives the commit no second
+    /// chance.
     async fn judge(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Option<Judgement>, VoteError> {
         let store = self.store.clone();
         let frozen = Arc::clone(frozen);
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
         let reads_history = self.panel.reads_history();
-        let known = world::blocking(move || {
+        let reading = world::blocking(move || {
             let rejection = store::repeated_rejection(&store, &frozen)?;
             let case = if reads_history {
                 ballot_history::case(&store, &active_evaluations, frozen, nonce)?
@@ -487,7 +504,7 @@ impl<S: Store> Signer<S> {
             };
             ballot_history::with_rules(&store, case, constitution.as_deref()).map(|case| (case, rejection))
         });
-        let (case, rejection) = known.await.map_err(|error| self.failed(&error))?;
+        let (case, rejection) = reading.await.map_err(|error| self.failed(&error))?;
         Ok(match rejection {
             Some(findings) => Some(Judgement { findings, rejects_on_merits: true }),
             None => self.panel.evaluate(&Arc::new(case), &self.verifier_id, &self.metrics).await,

@@ -1,4 +1,4 @@
-//! The tables of a verifier's store.
+//! The tables of a verifier's store, and the functions that read and write their rows.
 //!
 //! ```text
 //!   signer      boot number, ballots, ceremonies, key shares     (keys: redlatch_ballot::Row)
@@ -8,7 +8,7 @@
 //!   fellows     the latest boot of each peer; the proof that this store was rolled back
 //!   journal     the roster, rules and keys in force, the position in the journal, and whether it counts boots
 //!   witness     the last cosigned head, and the history that the witness has entered
-//!   outbox      the sentinel's beat with the highest known RED
+//!   outbox      the sentinel's latest known beat, which is its signed statement of its outbox of REDs
 //!   grants, subjects, ended, past   see ballot_history.rs
 //! ```
 //!
@@ -43,15 +43,17 @@ const OUTBOX: Table = Table("outbox");
 
 /// Key of the proof that this store was rolled back. The other keys of the table are peers' names, which are not empty.
 const ROLLED_BACK: &[u8] = b"";
-/// The position in the journal, and the proven state there.
+/// Key of the position in the journal, and of the proven state there.
 const FOLLOWED: &[u8] = b"followed";
-/// The first leaf of the journal that was not searched for changes of subjects.
+/// Key of the index of the first leaf that has not been searched for changes of subjects.
 const SUBJECTS: &[u8] = b"subjects";
+/// Key of the only row in the table `vault`.
 const SEALED: &[u8] = b"sealed";
+/// Key of the only row in each of the tables `witness` and `outbox`.
 const LAST: &[u8] = b"last";
-/// Exists once the journal has counted a boot of this verifier.
+/// A row with this key exists once the journal has counted a boot of this verifier.
 const COUNTS_BOOTS: &[u8] = b"counts boots";
-/// Most shares that are read. Each ceremony that fails at its end leaves one share behind.
+/// Maximum number of key shares that are read. Each ceremony that fails at its end leaves one share behind.
 const SHARES_MAX: usize = 1024;
 
 /// Why the store cannot be used.
@@ -102,6 +104,7 @@ pub(crate) fn vault<S: Store>(
     if let Some(existing) = existing {
         return Ok(Vault::open(&existing, passphrase, owner, rng)?);
     }
+    // The vault is stored before the first boot number. So a store with a boot number has lost its vault.
     if store.get(SIGNER, &Row::boot_key())?.is_some() {
         return Err(VaultError::Gone.into());
     }
@@ -114,12 +117,13 @@ pub(crate) fn vault<S: Store>(
 pub(crate) struct NewFindings {
     pub(crate) frozen: Arc<FrozenIntent>,
     pub(crate) findings: FindingsV1,
-    /// Whether each retry of the intent gets these findings too.
+    /// Whether an evaluator has rejected the change itself, and has not just failed. Then each retry of the intent gets
+    /// these findings too.
     pub(crate) rejects_on_merits: bool,
 }
 
 impl NewFindings {
-    /// Stores the findings under their digest, and the ballot in the history.
+    /// Stores the findings under their digest, and adds the ballot to the verifier's history of ballots.
     fn write_to(&self, view: &mut dyn Writer) -> Result<(), StoreError> {
         let findings = &self.findings;
         view.put(FINDINGS, &findings.digest().0, &findings.to_canonical())?;
@@ -132,14 +136,16 @@ impl NewFindings {
     }
 }
 
-/// What the intents of one landing request share if they have the same commit and evidence.
+/// Returns the key by which a retry is recognized. Intents have the same key if they belong to the same landing
+/// request, and have the same commit and evidence. `None` for an intent without a landing request.
 fn retry_key(frozen: &FrozenIntent) -> Option<Digest> {
     let intent = frozen.intent();
     let request = intent.request_optional.as_ref()?;
     Some(Digest::of_parts(&[&request.request_id.0, &intent.action_payload_digest.0, &intent.evidence.to_canonical()]))
 }
 
-/// The findings for an intent, if it retries one that this verifier has rejected on the merits.
+/// If the intent is a retry of one that this verifier has rejected on the merits, returns the earlier findings, changed
+/// to name this intent.
 pub(crate) fn repeated_rejection<S: Store>(
     store: &S,
     frozen: &FrozenIntent,
@@ -268,8 +274,9 @@ pub(crate) fn is_opened(view: &dyn Reader, intent: &IntentDigest) -> Result<bool
     Ok(ballot.is_some_and(|ballot| ballot.opened_sheet.is_some()))
 }
 
-/// Stores a peer's boot if it is later than the stored one, and returns the latest. If another verifier has taken over
-/// the name, with another key, its boot numbers start again. The caller has checked that the key is in the roster.
+/// Stores a peer's boot if it is later than the stored one, and returns the later of the two claims. A claim with
+/// another key always replaces the stored claim, because a new verifier that takes over a name numbers its boots anew.
+/// The caller has checked that the key is in the roster.
 pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaimV1>) -> Result<Envelope, StorageError> {
     let key = claim.record().verifier_id.as_str().as_bytes();
     let latest: Option<Envelope> = store.read(|view| row(view, PEERS, key, "peer's boot"))?;
@@ -301,26 +308,29 @@ pub(crate) struct FollowedV1 {
     pub(crate) trust: TrustV1,
 }
 
-/// Reads the position in the journal. Earlier builds did not read subjects, so the journal is read again from the first
-/// leaf that such a build skipped. The proven state stays valid.
+/// Reads the position in the journal, and the proven state.
+///
+/// Older builds advance the position without looking for changes of subjects. So the returned position is never beyond
+/// the first leaf that has not been searched for them. The proven state stays valid while those leaves are read again.
 pub(crate) fn followed<S: Store>(store: &S) -> Result<Option<FollowedV1>, StorageError> {
     store.read(|view| {
         let followed: Option<FollowedV1> = row(view, JOURNAL, FOLLOWED, "roster in force")?;
-        let subjects = view.get(JOURNAL, SUBJECTS)?;
-        let subjects = subjects.and_then(|next| next.try_into().ok());
-        let next = subjects.map_or(0, u64::from_be_bytes);
-        Ok(followed.map(|it| FollowedV1 { next: it.next.min(next), ..it }))
+        let bytes = view.get(JOURNAL, SUBJECTS)?;
+        let bytes = bytes.and_then(|it| it.try_into().ok());
+        let first_unsearched = bytes.map_or(0, u64::from_be_bytes);
+        Ok(followed.map(|it| FollowedV1 { next: it.next.min(first_unsearched), ..it }))
     })
 }
 
-/// Whether this verifier remembers no journal: it has read none and cosigned no head. Any doubt counts as a memory.
+/// Whether this verifier remembers no journal: it has not read a journal, and has not cosigned a head. Returns `false`
+/// if the store cannot be read.
 pub fn knows_no_journal<S: Store>(store: &S) -> bool {
     let rows = [(JOURNAL, FOLLOWED), (WITNESS, LAST)];
     let mut rows = rows.into_iter();
     rows.all(|(table, key)| matches!(store.get(table, key), Ok(None)))
 }
 
-/// Stores the position in the journal, for subjects too.
+/// Stores the position in the journal, and records that all leaves before it were searched for changes of subjects.
 pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedV1) -> Result<(), StoreError> {
     store.write(|view| {
         view.put(JOURNAL, FOLLOWED, &followed.to_canonical())?;
@@ -328,7 +338,7 @@ pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedV1) -> Resul
     })
 }
 
-/// Whether the journal has ever counted a boot of this verifier. Then it counts every boot.
+/// Whether the journal has ever counted a boot of this verifier. If so, the journal must count every later boot too.
 pub(crate) fn counts_boots<S: Store>(store: &S) -> Result<bool, StoreError> {
     Ok(store.get(JOURNAL, COUNTS_BOOTS)?.is_some())
 }

@@ -145,8 +145,8 @@ impl Vault {
     }
 }
 
-/// Organism and verifier as associated data. It has the same length for all rows of one verifier, so owner and row key
-/// cannot be confused.
+/// Encodes organism and verifier as the first part of the cipher's associated data. The row's key follows it. The label
+/// has the same length for all rows of one verifier, so the boundary between the two parts is unambiguous.
 fn label((organism, verifier): (OrganismId, &VerifierId)) -> Vec<u8> {
     let owner = (organism, verifier.clone()).to_canonical();
     [&b"redlatch/v1/share-vault\0"[..], &owner].concat()
@@ -166,7 +166,7 @@ fn derive_key(passphrase: &Passphrase, salt: &[u8], cost: StretchCost) -> Result
     Ok(key)
 }
 
-/// Returns nonce and ciphertext. A random nonce of 24 bytes does not repeat.
+/// Encrypts `plain`, and returns the nonce followed by the ciphertext. A random nonce of 24 bytes does not repeat.
 fn seal(
     key: &[u8; KEY_LEN],
     associated_data: &[u8],

@@ -1,4 +1,5 @@
-//! The witness service: cosigns heads of the journal, and reports two histories to the sentinel.
+//! The witness service: cosigns heads of the journal. If the nodes have signed two heads that contradict each other
+//! (*two histories*), it reports them to the sentinel.
 //!
 //! The journal is a Merkle tree. A head is its signed size and root. The rules are in [`redlatch_ballot::witness`].
 //! This file stores each head durably before it returns the cosignature.
@@ -8,8 +9,8 @@
 //!                          └─ two histories: store both heads ─▶ report to the sentinel until it answers
 //! ```
 //!
-//! The witness has its own key, and handles one head at a time. It enters a new history of the journal only by the act
-//! of the root that begins it.
+//! The witness has its own key, and handles one head at a time. After a recovery, the journal has a new history. The
+//! witness switches to (*enters*) that history only when it gets the act of the root that begins it.
 
 use std::sync::Arc;
 
@@ -66,7 +67,8 @@ pub(crate) struct StoredWitness<S> {
 }
 
 impl<S: Store> StoredWitness<S> {
-    /// Continues from the stored record.
+    /// Continues from the stored record. After the root has replaced lost parties, `kept_head` is the head that its act
+    /// names. A new witness cosigns only a journal that extends that head.
     ///
     /// # Errors
     /// [`StorageError::Unreadable`] if the record cannot be read. A witness that started afresh could cosign a second
@@ -108,14 +110,15 @@ impl<S: Store> StoredWitness<S> {
         }
         self.parts.metrics.witnessed(witness.size());
         let name = policy.origin().cosigner_name(self.parts.verifier_id.as_str());
-        // Name and text are valid, because the policy has accepted both.
         let time_s = world::now_unix_ms() / 1_000;
+        // Name and text are valid, because the policy has accepted both. So signing fails only if the key does, for
+        // example on a hardware token.
         let line = SignatureLine::by_cosigner(name.ok()?, &self.parts.key, &text, time_s);
         line.ok().filter(|it| !it.lacks_signature()).map(WitnessReply::Cosigned)
     }
 
-    /// Enters the history that an act of the root begins, unless the witness has entered it before. The caller passes
-    /// several acts in their order.
+    /// Enters the history that an act of the root begins, unless the witness has entered it before. If there are
+    /// several acts, the caller must pass them in order.
     ///
     /// # Errors
     /// [`Stopping`]. The inner error says why the act does not fit the last cosigned head.
@@ -144,7 +147,8 @@ impl<S: Store> StoredWitness<S> {
         })
     }
 
-    /// Reports two histories to the sentinel, and retries until the sentinel answers.
+    /// Waits until the witness has seen two histories. Then reports them to the sentinel, and retries until the
+    /// sentinel answers.
     pub(crate) async fn watch(
         self: Arc<Self>,
         sentinel: Option<Link>,

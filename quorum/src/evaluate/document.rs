@@ -1,9 +1,11 @@
-//! Writes an intent, with what the verifier knows about it, as JSON for external evaluators. Each field of each record
-//! keeps its name.
+//! Writes an intent, with what the verifier knows about it, as one JSON object: the *document*. The evaluator `command`
+//! passes the document to an external program. The evaluator `http` uses only the part that describes a guarded call.
 //!
-//! Records are destructured field by field, so a new field does not compile until its form is defined here. The suffix
-//! `_optional` is removed, and a missing value is `null`. Integers of 64 bits, digests, keys and times are text, as in
-//! `docs/reference/output.md`.
+//! A *form* is a function that converts one value to JSON. Most functions here are forms, and are named after the value
+//! that they convert. Records are destructured field by field, so a new field does not compile until it has a form.
+//!
+//! Each field of a record keeps its name in JSON, except that the suffix `_optional` is removed. A missing value is
+//! `null`. Integers of 64 bits, digests, keys and times are text, as in `docs/reference/output.md`.
 
 use std::fmt::Display;
 
@@ -20,8 +22,8 @@ use super::{BallotCount, BallotHistory, Case};
 /// Version of the document. It rises when a field is removed or changes its meaning, not when a field is added.
 pub(super) const VERSION: u32 = 1;
 
-/// Returns a function that writes all fields of a record as a JSON object. Each field is followed by the function that
-/// converts it.
+/// Expands to a closure that writes all fields of a record as a JSON object. The macro's input lists each field as
+/// `field: form`. So `fields!(Type { ... })(it)` builds the closure, and at once applies it to the record `it`.
 macro_rules! fields {
     ($type:ident { $($field:ident: $form:expr),* $(,)? }) => {
         |record: &$type| {
@@ -32,13 +34,13 @@ macro_rules! fields {
     };
 }
 
-// They use the macro above.
+// These modules use the macro `fields`, so they must be declared after it.
 mod declined;
 mod evidence;
 mod paths;
 mod queue;
 
-/// The document for a case. Evaluators may add members.
+/// Returns the document for a case. The calling evaluator may add members of its own.
 pub(super) fn of(case: &Case) -> Map<String, Value> {
     let members = [
         ("version", json!(VERSION)),
@@ -155,7 +157,10 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
     })(it)
 }
 
-/// An earlier try that has failed is no warning, so a policy that refuses warnings must not see it.
+/// Lists the entries of `weakened_checks` that are real warnings, each with its check and its reasons.
+///
+/// The intent also stores other notes in that list: those that name owners, and those that only record an earlier
+/// failed run of a check. They are left out, because a policy that refuses all warnings would otherwise refuse them.
 fn warnings(intent: &SovereignActionIntentV1) -> Value {
     let entries = intent.weakened_checks.iter();
     entries.filter(|(_, it)| it.are_weakened() && !it.names_owners(intent)).map(weakened_check).collect()
@@ -173,8 +178,8 @@ fn rollback(it: &RollbackPlan) -> Value {
     }
 }
 
-/// The action. The intent's member `action` says which one it is. If an action has several kinds of changes, the result
-/// is an object with one member, named after the kind.
+/// Converts the payload of an action. The result does not name the action, because the intent's member `action` does.
+/// If an action has several kinds of changes, the result is an object with one member, named after the kind.
 fn payload(it: &ActionPayload) -> Value {
     match it {
         ActionPayload::Land(it) => land(it),
@@ -251,12 +256,12 @@ fn swap(it: &SwapPayload) -> Value {
     fields!(SwapPayload { resource: resource, old: hex, new: hex })(it)
 }
 
-/// A guarded call.
+/// Converts a guarded call as its action receives it: without the marked arguments that carry the rule for repeats.
 pub(super) fn call(it: &CallV1) -> Value {
     let argument = fields!(CallArgumentV1 { name: text, value: text });
     let input = fields!(CallInputV1 { name: text, digest: text, bytes: text });
-    let given = it.without_marks();
-    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(&given)
+    let plain = it.without_marks();
+    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(&plain)
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {

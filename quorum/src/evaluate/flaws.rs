@@ -1,4 +1,5 @@
-//! Finds patterns in the evaluators' settings that do not match what they seem to name.
+//! Finds path patterns in the evaluators' settings that probably do not match the files that the operator meant. Such a
+//! mistake is a *flaw*, and `config check` warns about it.
 
 use redlatch_base::flaw::Flaw;
 use redlatch_link::spelling::pattern_flaw;
@@ -6,18 +7,19 @@ use redlatch_link::spelling::pattern_flaw;
 use super::config::EvaluateConfig;
 
 impl EvaluateConfig {
-    /// The flaws of all patterns. They are tolerated, because a roster may pin these settings.
+    /// Returns the flaws of all patterns. Each flaw is only a warning: the roster may pin the digest of these settings,
+    /// and then the operator cannot simply correct them.
     pub fn flaws(&self) -> Vec<Flaw> {
         let mut lists = vec![
             ("git.allowed_paths".to_owned(), &self.git.allowed_paths),
             ("git.forbidden_paths".to_owned(), &self.git.forbidden_paths),
             ("impact.guarded_paths".to_owned(), &self.impact.guarded_paths),
         ];
-        for (name, own) in &self.repositories {
+        for (name, repository) in &self.repositories {
             let keys = [
-                ("allowed_paths", &own.allowed_paths),
-                ("forbidden_paths", &own.forbidden_paths),
-                ("guarded_paths", &own.guarded_paths),
+                ("allowed_paths", &repository.allowed_paths),
+                ("forbidden_paths", &repository.forbidden_paths),
+                ("guarded_paths", &repository.guarded_paths),
             ];
             lists.extend(
                 keys.into_iter().filter_map(|(key, list)| Some((format!("repositories.{name}.{key}"), list.as_ref()?))),
@@ -31,7 +33,10 @@ impl EvaluateConfig {
     }
 }
 
-/// Unlike the patterns of checks, these do not cover a folder. A name in lower case without an ending looks like one.
+/// Returns a warning if `pattern` seems to name a folder, and `list` lacks the pattern for the files in that folder.
+///
+/// Unlike a pattern of a check, a pattern of an evaluator does not match the files below the folder that it names. The
+/// last part of a pattern looks like a folder if it is `.github`, or has no capital letter, dot or wildcard.
 fn folder_flaw(pattern: &str, list: &[String]) -> Option<String> {
     let name = pattern.rsplit('/').next().unwrap_or(pattern);
     let is_like_a_folder = name == ".github" || !name.contains(|it: char| it.is_uppercase() || ".*?".contains(it));

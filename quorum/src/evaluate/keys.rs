@@ -8,19 +8,19 @@ use redlatch_base::text::pasted_id;
 use redlatch_types::PublicKey;
 use redlatch_types::sign::check_key;
 
-/// Parses keys in hex.
-pub(super) fn parse(key: &'static str, texts: &[String]) -> Result<BTreeSet<PublicKey>, SetupFailure> {
+/// Parses public keys in hex. `setting` is the name of the configuration key, for error messages.
+pub(super) fn parse(setting: &'static str, texts: &[String]) -> Result<BTreeSet<PublicKey>, SetupFailure> {
     let mut keys = BTreeSet::new();
     for text in texts {
         let pasted = pasted_id(text);
-        let found: PublicKey = pasted
+        let public_key: PublicKey = pasted
             .as_deref()
             .unwrap_or(text)
             .parse()
-            .map_err(|_| SetupFailure::setting(key, format!("{text} is not a public key")))?;
-        check_key(&found).map_err(|error| SetupFailure::setting(key, format!("{text}: {error}")))?;
-        if !keys.insert(found) {
-            return Err(SetupFailure::setting(key, format!("{text} is listed twice")));
+            .map_err(|_| SetupFailure::setting(setting, format!("{text} is not a public key")))?;
+        check_key(&public_key).map_err(|error| SetupFailure::setting(setting, format!("{text}: {error}")))?;
+        if !keys.insert(public_key) {
+            return Err(SetupFailure::setting(setting, format!("{text} is listed twice")));
         }
     }
     Ok(keys)

@@ -6,8 +6,10 @@
 //!   own ballots ───┘              └▶ none: one finding that rejects ──────────┘
 //! ```
 //!
-//! A finding is the verdict of one evaluator, with its reasons. An evaluator that fails or panics rejects,
-//! and the finding says why. One that hangs gives no verdict.
+//! A *case* is one intent, with what the verifier knows about it. The *panel* runs the evaluators on a case. Both words
+//! have another meaning in the glossary. A *finding* is the verdict of one evaluator, with its reasons.
+//!
+//! If an evaluator fails or panics, its finding is a rejection that says why. An evaluator that hangs gives no verdict.
 //! No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
@@ -57,10 +59,11 @@ pub use case::{BallotCount, BallotHistory, Case, Upcoming};
 pub(crate) use panel::Judgement;
 pub use panel::Panel;
 
-/// Most sentences in one finding.
+/// Maximum number of an evaluator's sentences in one finding.
 const SENTENCES_MAX: usize = 32;
 
-/// The name of a repository, and a try at reading its source. The name is empty if all repositories have this source.
+/// The name of a repository, and a future that tests whether its source (the path or URL to fetch from) can be read.
+/// The name is empty if all repositories have this source.
 pub type SourceProbe = (String, BoxFuture<'static, Result<(), String>>);
 
 /// One way to judge a candidate.
@@ -85,8 +88,8 @@ pub trait Evaluator: Send + Sync + 'static {
         None
     }
 
-    /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`]. A probe
-    /// that passes also starts to fetch a history that the evaluator lacks.
+    /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`]. If a
+    /// probe passes and the evaluator lacks that repository's history, the probe also starts to fetch the history.
     fn probes(&self, _added: &BTreeMap<Name, Text>, _stage: Stage) -> Vec<SourceProbe> {
         Vec::new()
     }
@@ -96,7 +99,8 @@ pub trait Evaluator: Send + Sync + 'static {
         None
     }
 
-    /// The time after which this evaluator gives up by itself. An objection that comes this late is no verdict.
+    /// The time after which this evaluator gives up by itself. The panel treats a rejection that arrives after this
+    /// time as a timeout, and not as a verdict.
     fn gives_up_after(&self) -> Option<Duration> {
         None
     }
@@ -124,8 +128,8 @@ pub trait Evaluator: Send + Sync + 'static {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>>;
 }
 
-/// What an evaluator has seen if all its reasons are about the size of a change. The queue finds it by
-/// its first word, as the last sentence of a finding, and then asks persons.
+/// An evaluator adds this sentence to the end of `Report::seen` if it objects only to the size of a change. The landing
+/// queue looks for a finding whose last sentence begins with the same word, and then lets persons decide.
 const ONLY_TOO_LARGE: &str = "size: nothing else speaks against the change";
 
 /// The result of one evaluator.
@@ -149,6 +153,7 @@ impl Report {
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
     fn finding(mut self, evaluator: Name) -> FindingV1 {
+        // Shorten the reasons, so that the cut below keeps `ONLY_TOO_LARGE` as the last sentence.
         if self.is_only_too_large() {
             self.against.truncate(SENTENCES_MAX.saturating_sub(self.seen.len()));
         }

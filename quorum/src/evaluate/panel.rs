@@ -1,7 +1,11 @@
 //! Runs the evaluators that are configured for a class of actions, all at the same time.
 //!
-//! An evaluator is a check of this verifier, for example a Cedar policy or a program. The verifier approves an intent
-//! only if every evaluator does. If one runs out of time and none rejects, the verifier does not vote.
+//! An evaluator is a test by which this verifier judges, for example a Cedar policy or a program. The *panel* is the
+//! set of all its evaluators. The verifier approves an intent only if every evaluator does. If one evaluator runs out
+//! of time and no other rejects, the verifier does not vote.
+//!
+//! Besides votes, the panel produces advice for persons, and confirms that a commit is the change that persons have
+//! approved. It also fetches a landing early if a node announces the landing (a *hint*).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,9 +23,10 @@ use tokio::sync::Semaphore;
 use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
 use crate::metrics::VerifierMetrics;
 
-/// Intents of one kind that are evaluated at the same time. Each evaluator's memory is limited, so this limits the total.
+/// Maximum number of intents that are evaluated at the same time. Changes of the organism and other actions are counted
+/// separately. Each evaluator's memory is limited, so this number limits the total memory.
 const CONCURRENT_INTENTS_MAX: usize = 16;
-/// Most early fetches that run or wait. Further hints are ignored.
+/// Maximum number of early fetches that run or wait. Further hints are ignored.
 const PREFETCHES_MAX: usize = 8;
 /// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
 const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
@@ -48,14 +53,15 @@ enum Objection {
 /// All evaluators of a verifier.
 #[derive(Clone)]
 pub struct Panel {
-    /// For all classes that are not in `classes`.
+    /// The evaluators for every action class that has no entry in `classes`.
     evaluators: Vec<Arc<dyn Evaluator>>,
     classes: BTreeMap<ActionClass, Vec<Arc<dyn Evaluator>>>,
-    /// Builds the commit of a landing request again, and finds its owners. Without it, the panel rejects such landings.
+    /// The evaluator that builds the commit of a landing request again, and checks the owners of changed paths. Without
+    /// it, the panel rejects every landing that needs one of these checks.
     builder: Option<Arc<dyn Evaluator>>,
     deadline: Duration,
     slots: Arc<Semaphore>,
-    /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
+    /// Separate slots for changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
     prefetch_slots: Arc<Semaphore>,
 }
@@ -111,7 +117,8 @@ impl Panel {
         self.classes.values().flatten().chain(&self.evaluators).chain(&self.builder).any(|it| it.reads_history())
     }
 
-    /// Fetches a landing in the background, or takes it from its gate's pack, if a slot is free. Returns whether one was.
+    /// Starts to fetch a landing in the background, or to take it from its gate's pack. Returns `false`, and does
+    /// nothing, if all slots for early fetches are in use.
     pub(crate) fn prefetch(&self, landing: Upcoming, pack: Option<SignedPack>) -> bool {
         let Ok(slot) = Arc::clone(&self.prefetch_slots).try_acquire_owned() else {
             return false;
@@ -120,7 +127,7 @@ impl Panel {
         let deadline = self.deadline;
         world::spawn(async move {
             let _slot = slot;
-            // All evaluators that fetch candidates share their clones.
+            // All evaluators that fetch candidates share their clones, so one fetch is enough.
             let fetch = evaluators.iter().find_map(|it| match &pack {
                 Some(pack) => it.receive_pack(&landing, pack),
                 None => it.prefetch(&landing),
@@ -150,19 +157,23 @@ impl Panel {
     ) -> Option<Judgement> {
         let class = case.intent().action;
         let evaluators = self.evaluators_of(class);
-        let (mut made, objections) = self.run(evaluators, case, verifier_id, metrics).await;
+        let (mut findings, objections) = self.run(evaluators, case, verifier_id, metrics).await;
         if evaluators.is_empty() {
-            made.findings.push(no_evaluator(class));
+            findings.findings.push(no_evaluator(class));
         }
         let strongest = objections.into_iter().max();
         if strongest == Some(Objection::Timeout) {
-            tracing::warn!({ INTENT_ID } = %made.intent_digest, "not voting, because an evaluator has run out of time");
+            tracing::warn!(
+                { INTENT_ID } = %findings.intent_digest,
+                "not voting, because an evaluator has run out of time"
+            );
             return None;
         }
-        Some(Judgement { findings: made, rejects_on_merits: strongest == Some(Objection::Verdict) })
+        Some(Judgement { findings, rejects_on_merits: strongest == Some(Objection::Verdict) })
     }
 
-    /// The only repositories whose landings this panel can approve. `None` if it can approve those of all.
+    /// The only repositories whose landings this panel can approve. `None` if it can approve landings in every
+    /// repository.
     pub(crate) fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         match self.evaluators_of(ActionClass::Land) {
             [] => Some(Vec::new()),
@@ -182,8 +193,9 @@ impl Panel {
         self.evaluators_of(class).iter().any(|it| it.judges(class))
     }
 
-    /// Like [`Panel::evaluate`], but leaves out evaluators that reject the whole class. Persons decide actions that no
-    /// quorum ever decides, and the same rejection each time would teach them to ignore advice.
+    /// Like [`Panel::evaluate`], but produces advice for persons, and leaves out the evaluators that cannot judge the
+    /// action's class. Persons also decide classes that never reach a ballot. Those evaluators would reject every such
+    /// action, which would teach persons to ignore advice.
     pub(crate) async fn advise(
         &self,
         case: &Arc<Case>,
@@ -197,7 +209,8 @@ impl Panel {
         findings
     }
 
-    /// Finds out whether an intent lands the approved change. A fault is no finding, so an outage voids no approval.
+    /// Runs only the builder, to find out whether an intent lands the change that persons have approved. A fault or a
+    /// timeout is returned as an error, and not as a rejection, so that an outage cannot void the approval.
     pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<FindingsV1, String> {
         let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
@@ -206,8 +219,8 @@ impl Panel {
         Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
-    /// Runs these evaluators, once fewer than [`CONCURRENT_INTENTS_MAX`] intents are evaluated. Also returns the kind
-    /// of each finding that rejects.
+    /// Waits until fewer than [`CONCURRENT_INTENTS_MAX`] intents are being evaluated. Then runs these evaluators, and
+    /// the builder if the intent needs it. Returns the findings, and an `Objection` for each finding that rejects.
     async fn run(
         &self,
         evaluators: &[Arc<dyn Evaluator>],
@@ -250,7 +263,8 @@ fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
     Report::against(format!("no evaluator is configured for {what}")).finding(name)
 }
 
-/// Runs an evaluator in its own task, so that a panic becomes a report. Also returns what a rejection in it means.
+/// Runs an evaluator in its own task, so that a panic becomes a report. Returns the report, and the kind of objection
+/// that applies if the report is a rejection.
 async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> (Report, Objection) {
     let started = Monotonic::now();
     let own_limit = evaluator.gives_up_after();

@@ -4,7 +4,10 @@
 //!   [evaluate.git] ─▶ + [evaluate.repositories.NAME] ─▶ + the URL that persons added ─▶ clones and evaluator of NAME
 //! ```
 //!
-//! Each repository has clones of its own. Otherwise a candidate of one could pass for a candidate of another.
+//! The *first* repository is the one that `[evaluate.git]` itself names. The others are set up when they are first
+//! needed. A repository's *source* is the path or URL from which the verifier fetches.
+//!
+//! Each repository has clones of its own. Otherwise a candidate from one repository could be accepted for another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +29,7 @@ use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Exceptions {
-    /// Path or URL. Default: the one that persons have added, if `evaluate.git.hosts` allows it.
+    /// Path or URL. Default: the URL that persons have added, if `evaluate.git.hosts` allows it.
     #[serde(deserialize_with = "redlatch_base::config::path_or_url")]
     pub source: String,
     /// Patterns of paths that may change.
@@ -39,29 +42,30 @@ pub struct Exceptions {
     pub file_bytes_max: Option<u64>,
     /// Largest sum of all changed files, in bytes.
     pub changed_bytes_max: Option<u64>,
-    /// Most changed paths.
+    /// Largest number of changed paths.
     pub changed_files_max: Option<u64>,
-    /// Most commits between the old and the new head.
+    /// Largest number of commits between the old and the new head.
     pub commits_max: Option<u64>,
     /// For the evaluator `impact`: patterns of files that a change must not reach.
     pub guarded_paths: Option<Vec<String>>,
 }
 
 impl Exceptions {
-    /// The settings of the repository `name`. Its source is `url`, unless these exceptions have one.
+    /// Returns the settings of the repository `name`: `defaults`, overridden by these exceptions. The source is `url`,
+    /// unless the exceptions set a source.
     pub(super) fn applied(&self, defaults: &GitConfig, name: &str, url: &str) -> GitConfig {
-        let own = self.clone();
+        let overrides = self.clone();
         let defaults = defaults.clone();
         GitConfig {
             repository: name.to_owned(),
-            source: if own.source.is_empty() { url.to_owned() } else { own.source },
-            allowed_paths: own.allowed_paths.unwrap_or(defaults.allowed_paths),
-            forbidden_paths: own.forbidden_paths.unwrap_or(defaults.forbidden_paths),
-            symlinks: own.symlinks.unwrap_or(defaults.symlinks),
-            file_bytes_max: own.file_bytes_max.unwrap_or(defaults.file_bytes_max),
-            changed_bytes_max: own.changed_bytes_max.unwrap_or(defaults.changed_bytes_max),
-            changed_files_max: own.changed_files_max.unwrap_or(defaults.changed_files_max),
-            commits_max: own.commits_max.unwrap_or(defaults.commits_max),
+            source: if overrides.source.is_empty() { url.to_owned() } else { overrides.source },
+            allowed_paths: overrides.allowed_paths.unwrap_or(defaults.allowed_paths),
+            forbidden_paths: overrides.forbidden_paths.unwrap_or(defaults.forbidden_paths),
+            symlinks: overrides.symlinks.unwrap_or(defaults.symlinks),
+            file_bytes_max: overrides.file_bytes_max.unwrap_or(defaults.file_bytes_max),
+            changed_bytes_max: overrides.changed_bytes_max.unwrap_or(defaults.changed_bytes_max),
+            changed_files_max: overrides.changed_files_max.unwrap_or(defaults.changed_files_max),
+            commits_max: overrides.commits_max.unwrap_or(defaults.commits_max),
             ..defaults
         }
     }
@@ -87,8 +91,8 @@ pub(super) struct Repositories {
 impl Repositories {
     /// Creates no clone yet.
     pub(super) fn new(defaults: &GitConfig, exceptions: &BTreeMap<String, Exceptions>, data: PathBuf) -> Repositories {
-        let own = exceptions.get(&defaults.repository).cloned().unwrap_or_default();
-        let git = own.applied(defaults, &defaults.repository, &defaults.source);
+        let overrides = exceptions.get(&defaults.repository).cloned().unwrap_or_default();
+        let git = overrides.applied(defaults, &defaults.repository, &defaults.source);
         Repositories {
             first: Repository { quarantine: git.quarantine(&data), git: Arc::new(git) },
             defaults: defaults.clone(),
@@ -98,7 +102,8 @@ impl Repositories {
         }
     }
 
-    /// Whether settings without a name give one source to all repositories.
+    /// Whether the source in `[evaluate.git]` serves all repositories. That is so if the section names no repository,
+    /// unless it only lists hosts.
     fn has_one_source(&self) -> bool {
         self.first.git.repository.is_empty() && !self.first.git.has_only_hosts()
     }
@@ -108,7 +113,8 @@ impl Repositories {
         name.as_str() == self.first.git.repository || self.has_one_source()
     }
 
-    /// The repositories that have a source. `None` if all have the same one.
+    /// The names of the repositories from which this verifier can fetch: those with a configured source, and the
+    /// `added` ones whose URL it allows. `None` if one source serves all repositories.
     fn with_source(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty());
         let configured = self.exceptions.iter();
@@ -122,7 +128,7 @@ impl Repositories {
         self.defaults.hosts.iter().any(|it| it.allows(url))
     }
 
-    /// The repository of a hint. `None` if this verifier does not judge it.
+    /// The repository of a landing that a node has announced. `None` if this verifier does not judge that repository.
     fn of(&self, landing: &Upcoming) -> Option<Repository> {
         if self.is_first(&landing.repository) {
             return Some(self.first.clone());
@@ -130,7 +136,8 @@ impl Repositories {
         self.open(&landing.repository, landing.repository_url.as_ref()).ok()
     }
 
-    /// A repository other than the first one. `url` is where persons have said that it is.
+    /// Returns a repository other than the first one, and sets it up on first use. `url` is the URL that persons gave
+    /// when they added the repository.
     fn open(&self, name: &Name, url: Option<&Text>) -> Result<Repository, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(repository) = opened.get(name) {
@@ -166,7 +173,7 @@ pub(super) struct PerRepository {
 }
 
 impl PerRepository {
-    /// Creates the instance of the first repository, which checks the settings.
+    /// Creates the instance for the first repository at once, so that invalid settings are found at the start.
     pub(super) fn new(repositories: &Arc<Repositories>, create: Create) -> Result<PerRepository, SetupFailure> {
         Ok(PerRepository {
             first: create(&repositories.first)?,
@@ -176,6 +183,8 @@ impl PerRepository {
         })
     }
 
+    /// Returns the instance for the repository of a landing, and creates it on first use. For any other action, returns
+    /// the instance of the first repository.
     fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
         let name = case.intent().payload.land().map(|it| &it.resource.repository);
         let Some(name) = name.filter(|it| !self.repositories.is_first(it)) else {
@@ -223,6 +232,7 @@ impl Evaluator for PerRepository {
             };
             Some((name, Box::pin(probe)))
         };
+        // If one source serves all repositories, there is a single probe, with an empty name.
         let names = BTreeSet::from_iter(all.with_source(added).unwrap_or_else(|| vec![String::new()]));
         names.into_iter().filter_map(probe).collect()
     }

@@ -69,12 +69,12 @@ fn land(old: &[u8], new: &[u8]) -> LandPayload {
     }
 }
 
-/// A case that moves `main` from `old` to `new`, without further knowledge.
+/// A case whose intent moves `main` from `old` to `new`. It has only the intent: no grant, checks or earlier ballots.
 pub(crate) fn land_case(old: &[u8], new: &[u8], evidence: Vec<Digest>) -> Case {
     changed_case(old, new, evidence, |_, _| {})
 }
 
-/// Like [`land_case`], after a change of the intent or of its freeze time.
+/// Like [`land_case`], but `change` can first edit the intent and the time of its freeze.
 pub(crate) fn changed_case(
     old: &[u8],
     new: &[u8],
@@ -94,9 +94,9 @@ pub(crate) fn changed_case(
 /// Freezes an intent that moves `main` from `old` to `new`, and returns the event.
 fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     evidence.sort();
-    let made = organism();
-    let scope = made.scope();
-    let grant = made.grants[0].id();
+    let genesis_record = organism();
+    let scope = genesis_record.scope();
+    let grant = genesis_record.grants[0].id();
     let payload = ActionPayload::Land(land(old, new));
     let proposal = ProposalV1 {
         applicable_grant_id: Some(grant),
@@ -108,7 +108,7 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     let event_id = EventId(Digest::of(b"event"));
     let envelope = CausalEnvelopeV1::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
     let commands = [
-        RawCommand::Bootstrap(Envelope::seal(scope, &key(1), &made)),
+        RawCommand::Bootstrap(Envelope::seal(scope, &key(1), &genesis_record)),
         RawCommand::FreezeIntent(Envelope::seal(scope, &key(10), &envelope), Bytes(payload)),
     ];
     let mut state = State::new();

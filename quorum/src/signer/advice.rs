@@ -1,13 +1,17 @@
-//! Advises persons on the intents that they decide: what the evaluators find, as in a ballot.
+//! Advises persons on the intents that they decide. The advice is what the evaluators find when they run as in a
+//! ballot.
 //!
 //! ```text
 //!   advise ─▶ verify receipt ─▶ do persons decide? ─▶ in memory? ── yes ─▶ same answer again
 //!                                                         └─ no ─▶ wait for one of 4 slots ─▶ evaluate
 //! ```
 //!
-//! Advice is no vote. It needs no key, is neither signed nor stored, and must not reveal a vote. So intents that the
-//! quorum decides get none. An intent whose change persons have approved gets a signed confirmation in place of advice.
-//! The leader also asks for one before persons decide a landing in a repository with owned paths.
+//! Advice is not a vote. It needs no key, and is neither signed nor stored. An intent that the quorum decides gets no
+//! advice, because the advice would reveal this verifier's vote.
+//!
+//! In two cases the answer is a signed *confirmation* in place of advice. If persons have approved a change, the
+//! verifier confirms that the intent lands that change. Before persons decide a landing in a repository with owned
+//! paths, the leader asks the verifier to confirm that the intent names all owners.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError};
@@ -25,10 +29,10 @@ use super::{Signer, VoteError};
 use crate::evaluate::Case;
 use crate::{ballot_history, freeze};
 
-/// Most advice in memory. The oldest is dropped first.
+/// Maximum number of intents whose advice is kept in memory. The oldest advice is dropped first.
 const ADVICE_MAX: usize = 64;
-/// Intents that are evaluated for advice at the same time. The panel keeps its other slots for ballots, so a ballot
-/// never waits for more than these.
+/// Maximum number of intents that are evaluated for advice at the same time. So advice takes only this many of the
+/// panel's slots, and the other slots stay free for ballots.
 const CONCURRENT_ADVICE_MAX: usize = 4;
 
 /// The findings on one intent, once they exist. The lock is held during the evaluation, so each intent is evaluated
@@ -106,8 +110,10 @@ impl<S: Store> Signer<S> {
         Ok(Advice::Findings(findings))
     }
 
+    /// Checks the intent's commit and owners, and returns a signed confirmation. If the check objects, returns its
+    /// findings instead.
     async fn confirm(&self, frozen: Arc<FrozenIntent>) -> Result<Advice, VoteError> {
-        // An earlier constitution may lack the rules about owners.
+        // Confirm only under the intent's own constitution. An earlier one may lack some of the rules about owners.
         let constitution = self.state.lock().await?.constitution.clone();
         if constitution.is_none_or(|it| it.digest() != frozen.intent().constitution_digest) {
             return Err(VoteError::Unavailable("this verifier has another constitution than the intent"));

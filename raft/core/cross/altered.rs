@@ -1,4 +1,7 @@
-//! Invalid answers of an authenticator: changed after signing, or signed with wrong statements.
+//! Generates faulty answers of an authenticator for the comparison in `webauthn.rs`. An *answer* is a WebAuthn
+//! assertion: authenticator data, client data, and a signature over both. The two kinds of data are its *statements*.
+//!
+//! Some answers are changed after signing. Others have a valid signature over wrong or unusual statements.
 
 use redlatch_journal::development::authenticator::{SoftAuthenticator, client_data};
 use redlatch_types::Digest;
@@ -21,7 +24,8 @@ pub(crate) struct AlteredAnswer {
     pub(crate) given: Given,
 }
 
-/// Copies of `good` with one byte changed each, in three ways, without a new signature.
+/// Returns copies of `good` that are not signed again, each with a description. In most copies, one of three bits is
+/// flipped in one byte. In the others, the signature is cut short or extended.
 pub(crate) fn bytes(good: &Given) -> Vec<(String, Given)> {
     let mut found = Vec::new();
     for flip in [0x01, 0x20, 0x80] {
@@ -46,10 +50,10 @@ pub(crate) fn bytes(good: &Given) -> Vec<(String, Given)> {
         given.signature.truncate(at);
         found.push((format!("signature cut at {at}"), given));
     }
-    for (more, part) in [("00", vec![0]), ("a copy", good.signature.clone())] {
+    for (suffix_name, suffix) in [("00", vec![0]), ("a copy", good.signature.clone())] {
         let mut given = good.clone();
-        given.signature.extend(part);
-        found.push((format!("signature and {more}"), given));
+        given.signature.extend(suffix);
+        found.push((format!("signature and {suffix_name}"), given));
     }
     found
 }
@@ -81,6 +85,8 @@ impl Soft {
     }
 }
 
+/// Builds authenticator data: the fixed part (hash of the relying party, flags and counter), and then the bytes
+/// `after`.
 fn data(rp_id: &str, flags: u8, counter: u32, after: &[u8]) -> Vec<u8> {
     let hash = Digest::of(rp_id.as_bytes());
     [&hash.as_bytes()[..], &[flags], &counter.to_be_bytes(), after].concat()
@@ -108,16 +114,17 @@ fn authenticator_data_cases() -> Vec<(String, Vec<u8>)> {
     for length in 0..honest.len() {
         found.push((format!("cut at {length}"), honest[..length].to_vec()));
     }
-    found.extend(followed(next));
+    found.extend(with_trailing_bytes(next));
     found
 }
 
-/// Authenticator data with bytes after the fixed part.
-fn followed(next: u32) -> impl Iterator<Item = (String, Vec<u8>)> {
+/// Authenticator data with different bytes after the fixed part. `next` is the counter.
+fn with_trailing_bytes(next: u32) -> impl Iterator<Item = (String, Vec<u8>)> {
     // A credential: model, length of the id, id, COSE key.
     let key = SoftAuthenticator::es256(&[9; 32], vec![9; 16], 0).expect("a scalar");
     let cose = key.public_key().expect("a key").to_cose();
     let credential = [&[0; 16][..], &[0, 16], &[9; 16], &cose].concat();
+    // Each case has a description, an additional flag, and the trailing bytes, most of which are CBOR.
     let after: [(&str, u8, &[u8]); 11] = [
         ("a byte", 0, &[0]),
         ("a map without its flag", 0, &[0xa0]),
@@ -131,11 +138,11 @@ fn followed(next: u32) -> impl Iterator<Item = (String, Vec<u8>)> {
         ("a map without end", EXTENSIONS, &[0xbf, 0xff]),
         ("a credential", ATTESTED, &credential),
     ];
-    let followed = after.map(|(what, flag, after)| {
+    let cases = after.map(|(what, flag, after)| {
         let data = data(RP_ID, PERSON | flag, next, after);
         (format!("{what} after"), data)
     });
-    followed.into_iter()
+    cases.into_iter()
 }
 
 /// Client data with each byte changed, removed and doubled, and with members that a reader might
@@ -157,16 +164,18 @@ fn client_data_cases(challenge: &Digest) -> Vec<(String, Vec<u8>)> {
         longer.insert(at, honest[at]);
         found.push((format!("client data with {at} twice"), longer));
     }
-    let said = |name: &str, value: &str| text.replace(r#""crossOrigin":false"#, &format!(r#""{name}":{value}"#));
+    // Replaces the member `crossOrigin` with the given member.
+    let with_member = |name: &str, value: &str| text.replace(r#""crossOrigin":false"#, &format!(r#""{name}":{value}"#));
     let origin = |other: &str| text.replace(ORIGIN, other);
+    // Inserts a member at the start of the object.
     let first = |member: &str| text.replacen('{', &format!("{{{member},"), 1);
     let others = [
-        ("in a frame", said("crossOrigin", "true")),
-        ("a frame of null", said("crossOrigin", "null")),
-        ("a frame of text", said("crossOrigin", r#""false""#)),
-        ("a top origin", said("topOrigin", r#""https://top.test""#)),
-        ("no word on frames", said("extra", "1")),
-        ("an unknown object", said("extra", r#"{"a":[1,2.5,null,true]}"#)),
+        ("in a frame", with_member("crossOrigin", "true")),
+        ("a frame of null", with_member("crossOrigin", "null")),
+        ("a frame of text", with_member("crossOrigin", r#""false""#)),
+        ("a top origin", with_member("topOrigin", r#""https://top.test""#)),
+        ("no word on frames", with_member("extra", "1")),
+        ("an unknown object", with_member("extra", r#"{"a":[1,2.5,null,true]}"#)),
         ("an unknown one twice", first(r#""extra":1,"extra":2"#)),
         ("type twice", first(r#""type":"webauthn.get""#)),
         ("challenge twice", first(r#""challenge":"AAAA""#)),

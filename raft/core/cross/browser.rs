@@ -1,4 +1,5 @@
-//! A third-party authenticator and browser: passkeys as a password manager holds them.
+//! A third-party authenticator and browser, which keep passkeys in software as a password manager does. The comparison
+//! in `webauthn.rs` uses them to get assertions that redlatch's own code has not produced.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,8 +50,8 @@ pub(crate) struct Browser {
     verified: Arc<AtomicBool>,
 }
 
-/// Converts a type of one library into the type of the other. Both write the JSON that browsers
-/// use.
+/// Converts a value between the types of two libraries, the passkey client and the third-party relying party. Both read
+/// and write the JSON that browsers use.
 fn by_json<T: DeserializeOwned>(value: &impl Serialize) -> T {
     let text = serde_json::to_string(value).expect("JSON");
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error} in {text}"))
@@ -77,14 +78,14 @@ impl Browser {
         let builder = builder
             .user_verification_policy(UserVerificationPolicy::Required)
             .credential_algorithms(vec![COSEAlgorithm::ES256]);
-        let (asked, state) = core.generate_challenge_register(builder).expect("a question");
-        let made = pollster::block_on(self.client.register(page(), by_json(&asked), DefaultClientData));
-        let made = made.expect("a credential");
-        let known = core.register_credential(&by_json(&made), &state, None);
-        Parties::new(core, known.expect("enrolled"))
+        let (request, state) = core.generate_challenge_register(builder).expect("a question");
+        let created = pollster::block_on(self.client.register(page(), by_json(&request), DefaultClientData));
+        let created = created.expect("a credential");
+        let enrolled = core.register_credential(&by_json(&created), &state, None);
+        Parties::new(core, enrolled.expect("enrolled"))
     }
 
-    /// Answers a challenge of redlatch. The person is verified or only present.
+    /// Answers a challenge of redlatch. If `verified` is false, the person is present but not verified.
     pub(crate) fn answer(&mut self, parties: &Parties, challenge: &Digest, verified: bool) -> Given {
         self.verified.store(verified, Ordering::Relaxed);
         let question = serde_json::json!({

@@ -1,5 +1,5 @@
-//! The answers that redlatch refuses and the third-party relying party accepts, each with its
-//! reason.
+//! Lists the WebAuthn assertions (*answers*) that redlatch refuses and the third-party relying party accepts, each with
+//! its reason. In the reasons, "they" is the third party. `webauthn.rs` fails on any difference that is not listed.
 //!
 //! There are two differences in the other direction. Apart from them, redlatch refuses everything
 //! that the third party refuses.
@@ -16,6 +16,7 @@ use url::Url;
 use crate::altered::{ATTESTED, EXTENSIONS, FLAGS_AT};
 use crate::parties::{Given, ORIGIN};
 
+/// One known kind of answer that only redlatch refuses.
 pub(crate) struct Explained {
     /// The code of redlatch's refusal.
     pub(crate) code: &'static str,
@@ -30,17 +31,17 @@ pub(crate) const EXPLAINED: &[Explained] = &[
     Explained {
         code: "wrong_origin",
         shows: |given| {
-            let said = member(given, "origin");
-            let said = said.as_str().and_then(|text| Url::parse(text).ok());
-            said.is_some_and(|it| it.origin() == Url::parse(ORIGIN).expect("a URL").origin())
+            let stated = member(given, "origin");
+            let stated = stated.as_str().and_then(|text| Url::parse(text).ok());
+            stated.is_some_and(|it| it.origin() == Url::parse(ORIGIN).expect("a URL").origin())
         },
         reason: "They compare parsed URLs. Browsers write an origin in one way, so another form is not from a browser.",
     },
     Explained {
         code: "challenge_malformed",
         shows: |given| {
-            let said = member(given, "challenge");
-            said.as_str().is_some_and(|text| text.ends_with('='))
+            let stated = member(given, "challenge");
+            stated.as_str().is_some_and(|text| text.ends_with('='))
         },
         reason: "They accept padding. A browser writes none (WebAuthn §5.8.1), and a challenge has only one encoding.",
     },

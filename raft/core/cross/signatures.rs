@@ -1,4 +1,6 @@
-//! Valid statements with wrong signatures.
+//! Generates WebAuthn assertions whose data is valid, but whose signature is replaced, for the comparison in
+//! `webauthn.rs`. An ES256 signature is a pair of numbers, `r` and `s`. In DER it is a SEQUENCE (tag 0x30) of two
+//! INTEGERs (tag 2), and each element has a tag, a length and a value.
 
 use redlatch_journal::development::authenticator::{SoftAssertion, SoftAuthenticator};
 
@@ -43,19 +45,20 @@ pub(crate) fn altered(good: &Given, other: &Given) -> Vec<AlteredAnswer> {
     found.into_iter().map(with).collect()
 }
 
-/// The other valid signature of the same key: `(r, n - s)`. Authenticators produce both.
+/// The other valid signature of the same key: `(r, n - s)`, where `n` is `ORDER`. Authenticators produce both.
 pub(crate) fn mirrored(good: &Given) -> Given {
     let (r, s) = numbers(&good.signature);
-    let mut rest = ORDER;
+    // Subtract `s` from the order, byte by byte, starting at the least significant byte.
+    let mut mirrored_s = ORDER;
     let mut borrowed = false;
-    for (digit, less) in rest.iter_mut().zip(s).rev() {
-        let (once, first) = digit.overflowing_sub(less);
-        let (twice, second) = once.overflowing_sub(u8::from(borrowed));
-        *digit = twice;
-        borrowed = first || second;
+    for (digit, s_digit) in mirrored_s.iter_mut().zip(s).rev() {
+        let (difference, digit_underflows) = digit.overflowing_sub(s_digit);
+        let (difference, borrow_underflows) = difference.overflowing_sub(u8::from(borrowed));
+        *digit = difference;
+        borrowed = digit_underflows || borrow_underflows;
     }
     assert!(!borrowed, "s is below the order");
-    Given { signature: sequence(&[&integer(&r), &integer(&rest)]), ..good.clone() }
+    Given { signature: sequence(&[&integer(&r), &integer(&mirrored_s)]), ..good.clone() }
 }
 
 /// r and s from a DER signature, 32 bytes each.
@@ -66,6 +69,7 @@ fn numbers(der: &[u8]) -> ([u8; 32], [u8; 32]) {
     (r, s)
 }
 
+/// Reads the INTEGER at the start of `der`. Returns its value in 32 bytes, and the remaining input.
 fn number(der: &[u8]) -> ([u8; 32], &[u8]) {
     assert_eq!(der[0], 2, "an INTEGER");
     let (value, rest) = der[2..].split_at(usize::from(der[1]));
@@ -75,6 +79,7 @@ fn number(der: &[u8]) -> ([u8; 32], &[u8]) {
     (found, rest)
 }
 
+/// Encodes a positive number as an INTEGER. DER has a leading zero byte only if the highest bit is set.
 fn integer(value: &[u8; 32]) -> Vec<u8> {
     let start = value.iter().position(|it| *it != 0).expect("not zero");
     let sign: &[u8] = if value[start] < 0x80 { &[] } else { &[0] };

@@ -6,8 +6,9 @@
 //!   SoftAuthenticator ── altered ─────┘   same bytes      └─▶ webauthn-rs-core
 //! ```
 //!
-//! If only redlatch refuses an answer, [`EXPLAINED`] must have the reason. The tests must use each
-//! of its rows. If only redlatch accepts one, the answer must announce extensions.
+//! These files call an assertion an *answer*. If only redlatch refuses an answer, the table [`EXPLAINED`] must have the
+//! reason, and each row of that table must match some answer in the tests. If only redlatch accepts an answer, the
+//! answer must announce extensions.
 
 mod altered;
 mod browser;

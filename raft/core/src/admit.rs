@@ -1,8 +1,12 @@
-//! Admission: decodes a command's bytes and checks every signature in it.
+//! Admission of a command: decodes its bytes and checks every signature in it. This is the first of the journal's three
+//! pure functions, before `decide` and `evolve`. It is unrelated to the admission of a newcomer.
 //!
 //! Admission reads no state, so any thread may run it and the caller may remember the result.
 //! `decide` checks later, against the state at the command's position, whether a key may sign what
 //! it signed.
+//!
+//! To *open* an envelope means to verify its signature and decode its record. An *assertion* is the signed answer of a
+//! person's passkey.
 
 use redlatch_types::command::{self, RawCommand};
 use redlatch_types::limits::{
@@ -25,12 +29,12 @@ use redlatch_types::{
 
 use crate::webauthn;
 
-/// A command whose bytes are canonical and whose signatures hold.
+/// A command whose bytes are canonical and whose signatures are valid.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Starts the organism.
     Bootstrap(Box<Signed<GenesisV1>>),
-    /// Moves state time.
+    /// Advances state time, from signed clock readings.
     Tick(TickNumber, Vec<Signed<ClockReadingV1>>),
     /// Activates a key of the quorum.
     ActivateQuorumKey(Vec<Signed<KeyConfirmationV1>>),
@@ -46,7 +50,7 @@ pub enum Command {
     Abort(TransactionId, AbortReason),
     /// Withdraws an intent.
     Withdraw(Box<ClientCommand<WithdrawalV1>>),
-    /// Claims an effect.
+    /// An executor announces that it is about to carry out an effect.
     ClaimEffect(Signed<EffectClaimV1>),
     /// Reports how an effect ended.
     ReportOutcome(Signed<EffectOutcomeV1>),
@@ -76,13 +80,13 @@ pub enum Command {
     RootAct(Box<Signed<RootActV1>>),
     /// Raises the feature level.
     RaiseFeatureLevel(Vec<Signed<FeatureSupportV1>>),
-    /// Makes a node that lost its disk a learner.
+    /// Turns a node that has lost its disk into a learner.
     Rejoin(Signed<RejoinV1>),
     /// Records that a test pulse passed the stop path.
     ProveStopPath(Signed<TestPulseV1>, Signed<PulseHeardV1>),
-    /// Counts a verifier's boot.
+    /// Records a verifier's boot, so that a repeated boot number can be detected.
     CountBoot(Signed<BootClaimV1>),
-    /// Makes the next step of a node's joining.
+    /// Moves a joining node to its next step, with the roster that results.
     AdvanceRoster(Box<RosterV1>),
     /// Records a person's approval.
     RecordApproval(Box<SignedApproval>),
@@ -126,7 +130,7 @@ pub struct Authorization {
     pub green: Signed<SentinelVerdictV1>,
     /// The opened votes.
     pub votes: Vec<Signed<VoteV1>>,
-    /// The sheet that fixed the votes.
+    /// The list of sealed votes, which fixed the votes before they were opened.
     pub sheet: SealSheetV1,
     /// The decision, signed with the group key.
     pub decision: Signed<AgentQuorumDecisionV1>,
@@ -152,7 +156,7 @@ pub struct PolicyAuthorization {
     pub intent_digest: IntentDigest,
     /// The sentinel's GREEN.
     pub green: Signed<SentinelVerdictV1>,
-    /// The receipts of the gates that ran.
+    /// The runners' signed results of the commands that they ran.
     pub receipts: Vec<Signed<GateReceiptV1>>,
 }
 
@@ -177,10 +181,12 @@ impl SignedApproval {
         let approval = SignedApproval { record };
         let key =
             webauthn::CredentialKey::from_cose(&approval.record.public_key.0).map_err(|_| Refusal::BadAssertion)?;
+        // The signature does not cover the credential's id, so an empty id is enough here.
         let assertion = SignedApproval::assertion(&approval.record, &[]);
         let signed = webauthn::check_signature(&key, &assertion).map_err(|_| Refusal::BadAssertion)?;
-        let same = signed.flags == approval.record.user_presence_flags && signed.counter == approval.record.counter;
-        same.then_some(approval).ok_or(Refusal::BadAssertion)
+        let is_as_signed =
+            signed.flags == approval.record.user_presence_flags && signed.counter == approval.record.counter;
+        is_as_signed.then_some(approval).ok_or(Refusal::BadAssertion)
     }
 
     /// The approval.
@@ -199,8 +205,8 @@ impl SignedApproval {
     }
 }
 
-/// A decline whose assertion has a valid signature. The state must show whether the assertion also
-/// signs the reason.
+/// A decline whose assertion has a valid signature. `decide` checks later, against the state, whether the
+/// assertion also signs the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SignedDecline {
     /// The assertion.
@@ -229,7 +235,7 @@ pub struct MissionReading {
 pub enum RunnerStatement {
     /// A gate receipt.
     Receipt(Box<Signed<GateReceiptV1>>),
-    /// A readback.
+    /// A readback: the runner's signed statement of what a file, ref or URL contains.
     Readback(Box<Signed<ReadbackV1>>),
 }
 
@@ -259,8 +265,8 @@ impl RunnerStatement {
     }
 }
 
-/// A person's answer about a mission. The assertion has a valid signature, and the state must show
-/// whether it signs this answer.
+/// A person's answer about a mission. The assertion has a valid signature. `decide` checks later, against the
+/// state, whether the assertion signs this answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SignedMissionAnswer {
     /// The answer.
@@ -275,18 +281,18 @@ impl SignedMissionAnswer {
     }
 }
 
-/// A RED with a valid signature. A RED that this build cannot read is kept, because it stops
+/// A RED with a valid signature. A RED that this build cannot read is not refused: it is kept, and stops
 /// everything.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RedEntry {
     /// The signed bytes.
     pub signed: SignedBytes,
-    /// The entry, if this build can read it.
+    /// The decoded outbox entry. `None` if this build cannot decode it, or if its root hash does not match its fields.
     pub entry: Option<SentinelRedOutboxV1>,
 }
 
 impl Command {
-    /// The persons' approvals that the command brings for its decision.
+    /// The persons' approvals that the command submits for its decision.
     pub fn approvals(&self) -> &[SignedApproval] {
         let Command::AuthorizeHuman(authorization) = self else {
             return &[];
@@ -294,7 +300,8 @@ impl Command {
         &authorization.approvals
     }
 
-    /// Whether the command is positive. `decide` passes every positive command through `fence()`.
+    /// Whether the command is positive, which means that it permits something. `decide` passes every positive command
+    /// through `fence()`, which refuses it after a stop.
     pub fn is_positive(&self) -> bool {
         match self {
             Command::ActivateQuorumKey(..)
@@ -338,8 +345,8 @@ impl Command {
         }
     }
 
-    /// The client's envelope, if a client signed the command. A refusal is audited under this
-    /// client.
+    /// The client's envelope, if a client signed the command. If the command is refused, the audit line
+    /// names this client.
     pub(crate) fn client(&self) -> Option<&Signed<CausalEnvelopeV1>> {
         match self {
             Command::FreezeIntent(c) => Some(&c.envelope),

@@ -1,8 +1,13 @@
-//! `Authority`: the state that decisions depend on.
+//! `Authority`: the replicated state that the journal's decisions depend on. [`crate::decide`] reads it to make the
+//! decisions, and `evolve` changes it.
 //!
-//! The authority holds numbers and not log positions. So two orders of commands that have the same
-//! effect lead to equal values. The authority is bounded: finished records leave it, and a missing
-//! record counts as spent or void. [`crate::decide`] makes the decisions.
+//! The state contains the journal's own counters, but no positions in the Raft log. So two sequences of commands that
+//! have the same effect lead to equal states. Its size is bounded: finished records are removed, and a missing record
+//! counts as spent or void. A record is *live* while it is in the state.
+//!
+//! A *positive transaction* takes one permitted action from PREPARE through COMMIT to its effect. A *ground* is one
+//! stop that is in force: the scopes that it freezes, and its cause. The sentinel's *chain* is the numbered,
+//! hash-linked sequence of REDs in its outbox.
 //!
 //! The submodules hold the governance, and the part of the state that each feature keeps and exports.
 
@@ -64,19 +69,21 @@ pub struct Authority {
     /// Latches: REDs that the journal has accepted and the sentinel has not acknowledged yet.
     #[n(4)]
     pub latches: BTreeMap<LatchNumber, Latch>,
-    /// Grounds: what is frozen, and why.
+    /// Grounds: the stops in force, each with what it freezes, and why.
     #[n(5)]
     pub grounds: BTreeMap<GroundNumber, Ground>,
-    /// The last RED of the sentinel's chain that is latched in order.
+    /// How far the journal has latched the sentinel's chain of REDs.
     #[n(6)]
     pub outbox: OutboxWatermark,
     /// Resources that an effect has changed or that a transaction reserves.
     #[n(7)]
     pub resources: BTreeMap<ResourceId, Resource>,
-    /// First outcomes of client commands, until the commands expire.
+    /// The first outcome of each client command, by client and event id, so that a repeated command gets the same
+    /// answer.
+    /// An outcome is kept until its command expires.
     #[n(8)]
     pub idempotency: BTreeMap<SubjectId, BTreeMap<EventId, FirstOutcome>>,
-    /// Audit lines of each subject since the last tick.
+    /// Number of audit lines (records of refused commands) of each subject since the last tick.
     #[n(9)]
     pub audits: BTreeMap<SubjectId, u64>,
     /// The last number issued of each kind.
@@ -96,11 +103,11 @@ pub struct Authority {
     /// reset.
     #[n(14)]
     pub rollbacks: BTreeMap<TransactionId, Rollback>,
-    /// The latest boot of each verifier, by vote key. There is at most one for each seat.
+    /// The latest boot of each verifier, by vote key. There is at most one for each verifier in the roster.
     #[n(15)]
     pub boots: BTreeMap<PublicKey, Boot>,
-    /// Persons' last answers about undecided intents. Not encoded if empty, so that the bytes are
-    /// those of builds below [`APPROVAL_LEVEL`].
+    /// Persons' last answers about undecided intents. Not encoded if empty, so that the state then has the same
+    /// bytes as in builds below [`APPROVAL_LEVEL`].
     #[n(16)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub answers: BTreeMap<IntentDigest, BTreeMap<SubjectId, RecordedAnswer>>,
@@ -119,7 +126,7 @@ pub struct Authority {
     #[n(20)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub block_receipts: BTreeMap<(Name, Name), KeptReceipt>,
-    /// Measurements, sealed verdicts and release candidates. Not encoded if empty.
+    /// Measurements of track records, reviewers' sealed verdicts, and release candidates. Not encoded if empty.
     #[n(21)]
     #[cbor(skip_if = "Evidence::is_empty")]
     pub evidence: Evidence,
@@ -127,11 +134,12 @@ pub struct Authority {
     #[n(22)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub undone: Vec<(GitRef, Bytes)>,
-    /// State time of the last reset of a stop that named each subject. Its earlier receipts are void. Not encoded if empty.
+    /// For each subject that a stop has named: the state time at which the last such stop was reset. Receipts that the
+    /// subject signed before that time are void. Not encoded if empty.
     #[n(23)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub trusted_since: BTreeMap<SubjectId, u64>,
-    /// The work that persons have refused. Not encoded if empty, as it is below feature level 10.
+    /// The work that persons have refused. Not encoded if empty. It is always empty below feature level 10.
     #[n(24)]
     #[cbor(skip_if = "Declined::is_empty")]
     pub declined: Declined,
@@ -139,11 +147,11 @@ pub struct Authority {
     #[n(25)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub queue: Vec<Entry>,
-    /// More about the open requests, by id. Not encoded if empty, as it is below feature level 11.
+    /// Further facts about the open requests, by id. Not encoded if empty. It is always empty below feature level 11.
     #[n(26)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub request_facts: BTreeMap<Digest, RequestFacts>,
-    /// The latest requests that have landed as other commits, the oldest first. Not encoded if empty.
+    /// The latest requests that have landed as a rebase or a squash, the oldest first. Not encoded if empty.
     #[n(27)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub rewritten: Vec<Rewritten>,
@@ -151,15 +159,17 @@ pub struct Authority {
     #[n(28)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub not_undone: Vec<(GitRef, IntentDigest)>,
-    /// The trees on which a check with tries has failed or warned, the oldest first. Not encoded if empty.
+    /// The git trees on which a check has failed, or has passed with a warning, the oldest first. Kept only for checks
+    /// that have a number of tries (allowed runs on the same tree). Not encoded if empty.
     #[n(29)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub tried_trees: Vec<TriedTree>,
-    /// The calls whose repeats the journal refuses. Not encoded if empty, as it is below feature level 11.
+    /// The guarded calls whose repeats the journal refuses. Not encoded if empty. It is always empty below feature
+    /// level 11.
     #[n(30)]
     #[cbor(skip_if = "CallMemory::is_empty")]
     pub calls: CallMemory,
-    /// Finds the unfinished intents. It follows from the other fields.
+    /// An index of the unfinished intents. It is derived from the other fields, so it is not encoded.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,
 }
@@ -201,8 +211,8 @@ pub struct Intent {
     /// The last step that the intent has made.
     #[n(2)]
     pub stage: IntentStage,
-    /// The persons who have approved it, or the runners on whose receipts a policy has decided. Not encoded if empty, as
-    /// it is below feature level 10.
+    /// The persons who have approved it, or the runners on whose receipts a policy has decided. Not encoded if empty.
+    /// It is always empty below feature level 10.
     #[n(3)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub deciders: Vec<SubjectId>,
@@ -211,10 +221,10 @@ pub struct Intent {
     pub lines: Option<ChangedLinesV1>,
 }
 
-/// The steps of an intent. Each step needs an entry of its own.
+/// The steps of an intent. Each step needs an entry of its own in the Raft log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum IntentStage {
-    /// The intent is durable, and parties may sign about it.
+    /// The intent is durable, and parties may sign their votes and verdicts on it.
     #[n(1)]
     Frozen,
     /// The intent is decided, and its capability is unspent.
@@ -272,8 +282,8 @@ pub enum EffectStage {
     /// The executor has not claimed the effect.
     #[n(1)]
     Unclaimed,
-    /// The executor has claimed the effect with this claim and effect key. The effect may be
-    /// visible outside.
+    /// The executor has claimed the effect. The fields are the claim's digest and the effect key. The effect
+    /// may be visible outside.
     #[n(2)]
     Claimed(#[n(0)] Digest, #[n(1)] Digest),
     /// The executor reported at this state time that it made the effect.
@@ -376,7 +386,7 @@ pub struct Boot {
     pub tick: TickNumber,
 }
 
-/// The last RED of the sentinel's chain that is latched in order, and the exceptions.
+/// How far the journal has latched the sentinel's chain without a gap, and which REDs it has latched out of order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct OutboxWatermark {
@@ -392,7 +402,8 @@ pub struct OutboxWatermark {
     /// REDs that were latched although they do not fit into the chain: digests of their bodies.
     #[n(3)]
     pub broken: BTreeSet<Digest>,
-    /// The last latch of an earlier sentinel. The root has replaced that sentinel since.
+    /// Latches up to this number do not belong to the current chain. They are from a sentinel that the root has
+    /// replaced, or from before a recovery.
     #[n(4)]
     pub begins_after: LatchNumber,
 }
@@ -451,7 +462,7 @@ impl Authority {
         Digest::of(&self.to_canonical())
     }
 
-    /// The scope that a signed record needs now. `None` before genesis.
+    /// The organism and epoch for which a record must be signed now. `None` before genesis.
     pub fn scope(&self) -> Option<Scope> {
         self.governance.as_ref().map(Governance::scope)
     }
@@ -468,22 +479,23 @@ impl Authority {
         tested.then(|| now.saturating_sub(self.stop_path_proven_at))
     }
 
-    /// Whether the journal records approvals when they arrive. Otherwise the command that decides
-    /// an intent brings them.
+    /// Whether the journal records approvals when they arrive. Otherwise the approvals are submitted
+    /// with the command that decides the intent.
     pub fn records_approvals(&self) -> bool {
         let governance = self.governance.as_ref();
         governance.is_some_and(|it| it.feature_level >= APPROVAL_LEVEL)
     }
 
     /// The intents that may need another step, ascending by digest. Finished intents stay in the
-    /// state for [`COMPENSATION_WINDOW_MS`], and there can be many thousands of them. This leaves
-    /// them out, except in a state that was decoded or copied and has applied no event since.
+    /// state for [`COMPENSATION_WINDOW_MS`], and there can be many thousands of them. The index skips
+    /// them. But a state that was decoded or copied has no index until it applies an event, and then this method
+    /// returns all intents.
     ///
     /// [`COMPENSATION_WINDOW_MS`]: redlatch_types::limits::COMPENSATION_WINDOW_MS
     pub fn unfinished_intents(&self) -> impl Iterator<Item = (&IntentDigest, &Intent)> {
         let intents = &self.intents;
         let unfinished = self.intent_index.unfinished(intents);
-        // One half of the chain is empty: the index gives the intents, or else all of them count.
+        // Only one of the two chained iterators yields anything: the index if it is current, and otherwise all intents.
         let all = unfinished.is_none().then_some(intents);
         let unfinished = unfinished.into_iter().flatten();
         unfinished.filter_map(move |digest| intents.get_key_value(digest)).chain(all.into_iter().flatten())
@@ -511,9 +523,9 @@ impl Authority {
         })
     }
 
-    /// A copy without actions, their resources, and remembered outcomes. It suffices to judge one
-    /// change of the governance or one RED after another. A copy of the whole state would take
-    /// longer with every action of the last day.
+    /// Returns a copy with only the governance, the clock, the stops and the counters. `decide` applies a change of the
+    /// governance or a RED to such a copy, to judge the next one against the result. Copying the whole state would be
+    /// slow, because it contains every action of the last day.
     pub(crate) fn without_actions(&self) -> Authority {
         Authority {
             governance: self.governance.clone(),
@@ -531,7 +543,8 @@ impl Authority {
         self.queue.iter().find(|it| it.id == *id)
     }
 
-    /// The recorded answers about an intent, ascending by person. An approved change has those of its review.
+    /// The recorded answers about an intent, ascending by person. If the intent lands a change that persons have
+    /// approved in a review, these are the answers about that review.
     pub fn answers_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &RecordedAnswer)> {
         let review = self.intents.get(&intent).and_then(|it| it.intent.approved_review());
         self.answers.get(&review.map_or(intent, |it| it.intent_digest)).into_iter().flatten()
@@ -561,7 +574,7 @@ impl Authority {
         Digest::of(&pending.to_canonical())
     }
 
-    /// Whether a rollback on `resource` is not done. No party may change the resource until the
+    /// Whether `resource` has an ordered rollback that is not done. No party may change the resource until the
     /// rollback is done, or until persons have reset the ground of its latch.
     pub fn has_open_rollback(&self, resource: &ResourceRef) -> bool {
         let mut open = self.rollbacks.values().filter(|it| !it.is_done());

@@ -1,4 +1,5 @@
-//! The forms of the evidence rule, of measurements and of releases.
+//! Converts the evidence rule, measurements of track records, and releases to JSON, for the document that external
+//! evaluators read. The parent module defines the macro `fields`, and explains the format.
 
 use redlatch_types::records::*;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The forms of served paths and of protected refs.
+//! Converts the constitution's served paths and protected refs to JSON, for the document that external evaluators read.
 
 use redlatch_types::records::{ProtectionV1, ServedPathsV1};
 use serde_json::Value;

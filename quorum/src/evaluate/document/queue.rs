@@ -1,4 +1,5 @@
-//! The forms of a landing request, and of the approval of its change.
+//! Converts the records of the landing queue to JSON, for the document that external evaluators read: a landing
+//! request, the approval of its change, and the rules for the accounts of a forge.
 
 use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1, Text};
 use serde_json::{Value, json};
@@ -25,8 +26,11 @@ pub(super) fn change(it: &ChangeApprovalV1) -> Value {
     json!({ "digest": text(digest), "approved_in": review })
 }
 
+/// Converts the account on a forge that has asked for a landing.
 fn asker(it: &AskerV1) -> Value {
     let flag = |it: &bool| json!(it);
+    // The stored `account` can end with the digest of a commit message. Show only the account's name.
+    let without_digest = AskerV1 { account: Text::lossy(it.name()), ..it.clone() };
     fields!(AskerV1 {
         account_id: text,
         account: text,
@@ -34,7 +38,7 @@ fn asker(it: &AskerV1) -> Value {
         is_mapped: flag,
         asked_at: time,
         order_id: text
-    })(&AskerV1 { account: Text::lossy(it.name()), ..it.clone() })
+    })(&without_digest)
 }
 
 pub(super) fn forge_rules(it: &ForgeRulesV1) -> Value {

@@ -17,8 +17,8 @@ use serde_json::Value;
 use super::EvidenceKind;
 use crate::evaluate::git::ObjectId;
 
-/// Predicate types that contain a verdict: type, JSON pointer and required value. A signature alone does not mean
-/// success.
+/// Predicate types that contain a verdict. For these a signature alone does not mean success. Each entry has the prefix
+/// of the type, the JSON pointer to the verdict, and the value that the verdict must have.
 const VERDICTS: [(&str, &str, &str); 2] = [
     ("https://in-toto.io/attestation/test-result/", "/result", "PASSED"),
     ("https://slsa.dev/verification_summary/", "/verificationResult", "PASSED"),
@@ -33,19 +33,19 @@ pub struct Requirement {
     pub keys: BTreeSet<PublicKey>,
     /// Minimum number of different signers.
     pub signatures_min: usize,
-    /// Required text in the predicate, by JSON pointer (RFC 6901).
+    /// Maps a JSON pointer (RFC 6901) to the text that the predicate must have at that position.
     pub says: BTreeMap<String, String>,
 }
 
 impl Requirement {
     /// Requires one signature by one of these keys. If the type contains a verdict, the verdict must be *passed*.
     pub fn new(predicate_type: &str, keys: BTreeSet<PublicKey>) -> Requirement {
-        let verdict = VERDICTS.iter().filter(|(of, ..)| predicate_type.starts_with(of));
+        let verdict = VERDICTS.iter().filter(|(type_prefix, ..)| predicate_type.starts_with(type_prefix));
         Requirement {
             predicate_type: predicate_type.to_owned(),
             keys,
             signatures_min: 1,
-            says: verdict.map(|(_, at, word)| ((*at).to_owned(), (*word).to_owned())).collect(),
+            says: verdict.map(|(_, pointer, value)| ((*pointer).to_owned(), (*value).to_owned())).collect(),
         }
     }
 }
@@ -53,8 +53,8 @@ impl Requirement {
 /// Checks what a file proves about `commit`.
 ///
 /// # Errors
-/// A reason to reject: the file is no attestation. Or a configured key has signed it, and it is malformed, about
-/// another commit, or without the required text.
+/// Returns a reason to reject if the file is not an attestation. Also returns a reason if a configured key has signed
+/// an attestation that is malformed, is about another commit, or lacks the required text.
 pub(super) fn classify<'a>(
     required: &'a [Requirement],
     bytes: &[u8],
@@ -62,8 +62,8 @@ pub(super) fn classify<'a>(
 ) -> Result<EvidenceKind<'a>, String> {
     let envelope = Envelope::parse(bytes)?;
     envelope.check_type()?;
-    let signed = |it: &Requirement| !envelope.signers(&it.keys).is_empty();
-    if !required.iter().any(signed) {
+    let has_signer = |it: &Requirement| !envelope.signers(&it.keys).is_empty();
+    if !required.iter().any(has_signer) {
         let text = "ignored an attestation: no configured key has signed it";
         return Ok(EvidenceKind::NotCounted(text.to_owned()));
     }

@@ -1,4 +1,9 @@
-//! Compares the receipts of a landing with the checks that the constitution requires.
+//! Compares the gate receipts of a landing with the checks that the constitution requires. The evaluator `evidence`
+//! calls this module after it has verified the signatures of the receipts.
+//!
+//! Only the results of commands are taken on a runner's word. From its own clone, the verifier computes again which
+//! blocks the landing touches, whether it *redefines* a check (changes what the check does), and whether it weakens the
+//! *old tests* (the tests of the base commit).
 
 use redlatch_old_tests::lists_dependencies;
 use redlatch_types::PublicKey;
@@ -6,7 +11,8 @@ use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, L
 
 use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
 
-/// Adds a sentence for each required check. `passed` are the receipts that count for this verifier, with their signers.
+/// Adds sentences about each required check to `report`. `passed` holds the passed receipts that this verifier accepts,
+/// each with the key of its signer.
 pub(super) async fn judge(
     quarantine: &Quarantine,
     case: &Case,
@@ -17,8 +23,8 @@ pub(super) async fn judge(
 ) -> Result<(), String> {
     let intent = case.intent();
     let base = land.base_commit(intent.base_optional.as_ref());
-    if let Some(free) = intent.base_optional.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
-        report.against.push(format!("the base {} is not protected", free.reference));
+    if let Some(unprotected) = intent.base_optional.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
+        report.against.push(format!("the base {} is not protected", unprotected.reference));
     }
     let paths = quarantine.paths_against_base(intent, landing, &base.0).await?;
     let scopes = quarantine.resolve_blocks(&case.blocks, landing.candidate, &paths).await?;
@@ -30,8 +36,8 @@ pub(super) async fn judge(
             continue;
         }
         let by_its_runners = passed.iter().filter(|(key, _)| runners.contains(key));
-        let mut checked = by_its_runners.filter_map(|(_, it)| it.check_optional.as_ref());
-        let Some(checked) = checked.find(|it| it.definition_digest == check.digest() && it.base_commit == *base) else {
+        let mut results = by_its_runners.filter_map(|(_, it)| it.check_optional.as_ref());
+        let Some(checked) = results.find(|it| it.definition_digest == check.digest() && it.base_commit == *base) else {
             report.against.push(format!("check {name} has no passed receipt that this verifier counts"));
             continue;
         };
@@ -40,7 +46,8 @@ pub(super) async fn judge(
                 .against
                 .push(format!("the runner of check {name} has signed other touched blocks or resolution hashes"));
         }
-        // The intent repeats the receipt that the journal has recorded. The evidence can contain others.
+        // Both the receipt and the intent must declare a redefinition. The intent repeats what the receipt in the
+        // journal says, and the evidence can contain other receipts for the same check.
         let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
         match redefinition(quarantine, landing, check, &paths, ObjectId::new(&base.0)).await? {
             Some(cause) if !is_declared => {
@@ -59,7 +66,8 @@ pub(super) async fn judge(
     Ok(())
 }
 
-/// Why a landing that changes these paths redefines a check. The runner can know further reasons, because it runs the check.
+/// Returns a sentence that says why a landing that changes `paths` redefines the check, or `None` if it does not. The
+/// runner can know further reasons, because it runs the check.
 async fn redefinition(
     quarantine: &Quarantine,
     landing: LandingRefs<'_>,
@@ -67,6 +75,7 @@ async fn redefinition(
     paths: &[String],
     base: Option<ObjectId>,
 ) -> Result<Option<String>, String> {
+    // A changed manifest or lock file is judged by its content, because a higher version is not a redefinition.
     if let Some(base) = base
         && check.reads_sources()
         && paths.iter().any(|path| lists_dependencies(path))
@@ -78,7 +87,8 @@ async fn redefinition(
     Ok(path.map(|it| format!("{it} defines check {} and has changed", check.name)))
 }
 
-/// Computes again all that the runner has signed about the old tests, except the result of their run.
+/// Reports whether the landing weakens the old tests of a check, and objects if the intent does not declare that.
+/// Computes again everything that the runner has signed about the old tests, except the result of running them.
 async fn judge_tests(
     quarantine: &Quarantine,
     case: &Case,
@@ -93,19 +103,21 @@ async fn judge_tests(
         report.against.push(format!("the runner of check {name} has signed other changed test paths"));
         return Ok(());
     }
-    let named = ObjectId::new(&checked.base_commit.0);
-    let base = match &named {
+    let signed_base = ObjectId::new(&checked.base_commit.0);
+    let base = match &signed_base {
         // A proposer that names no base for a new branch must not escape the comparison.
         None if !check.terms.test_paths.is_empty() => quarantine.fork_point(case, landing.candidate).await,
         Some(base) if signed.is_some() => Some(base.clone()),
+        // The check has no test paths, or no test has changed. There is nothing to compare.
         _ => None,
     };
     let Some(base) = base else {
         return Ok(());
     };
     let compared = quarantine.compare_files(check, landing, &base).await?;
+    // In the second run, the runner runs the base's tests against the candidate. The digest of its log proves that run.
     let lacks_second_run =
-        named.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
+        signed_base.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
     let missing_run = lacks_second_run.then(|| "the base's tests have not run".to_owned());
     let reason = compared.weakening.or_else(|| signed?.reasons().pop()).or(missing_run);
     let is_declared = case.intent().has_note(name.as_str(), NoteKind::Weakened);
@@ -119,7 +131,8 @@ async fn judge_tests(
     Ok(())
 }
 
-/// Compares the intent's block receipts with this verifier's own scopes. Returns the checks of the untouched blocks.
+/// Compares the intent's block receipts with `scopes`, which is what this verifier has computed for each block. Returns
+/// the checks that the landing does not need, because it leaves their block untouched or they do not cover its branch.
 fn judge_blocks<'a>(
     case: &'a Case,
     land: &LandPayload,

@@ -1,4 +1,4 @@
-//! Evaluator `evidence`: checks signed statements about this commit, made with keys that the operator has configured.
+//! Evaluator `evidence`: checks signed statements about the candidate, made with keys that the operator has configured.
 //!
 //! ```text
 //!   digests in the intent ─ fetch the files ─▶ gate receipt       ─▶ passed, by a configured runner?
@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A candidate needs a minimum number of gate receipts, one for each named check, and one attestation of each
-//! required type. A failure that a configured key has signed rejects. Evidence that is missing, unreadable or altered
-//! rejects too. Statements by other keys are ignored.
+//! required type. The evaluator rejects the candidate if a configured key has signed a failure, or if evidence is
+//! missing, unreadable or altered. Statements by other keys are ignored.
 
 mod attestations;
 mod checks;
@@ -29,7 +29,7 @@ pub use attestations::Requirement;
 use receipts::Receipts;
 pub use settings::{AttestationConfig, EvidenceConfig};
 
-/// Most evidence files of one intent.
+/// Maximum number of evidence files that one intent may list.
 const FILES_MAX: usize = 16;
 
 /// The evaluator.
@@ -44,9 +44,9 @@ pub struct EvidenceEvaluator {
 enum EvidenceKind<'a> {
     /// A passed gate receipt, and its signer.
     Receipt(PublicKey, Box<GateReceiptV1>),
-    /// An attestation of a required type.
+    /// An attestation of a required type: its predicate type, and a sentence for the report.
     Attestation(&'a str, String),
-    /// Nothing. The file is ignored.
+    /// The file proves nothing and is ignored. The sentence says why.
     NotCounted(String),
 }
 
@@ -75,10 +75,11 @@ impl EvidenceEvaluator {
         if digests.len() > FILES_MAX {
             return Ok(Report::against(format!("more than {FILES_MAX} evidence files")));
         }
-        let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs { candidate: &id, evidence: digests };
-        let candidate = land.candidate_digest();
-        // Receipts must have the organism epoch in which the intent was frozen. An act of the root voids earlier ones.
+        let commit = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
+        let landing = LandingRefs { candidate: &commit, evidence: digests };
+        let candidate_digest = land.candidate_digest();
+        // Receipts must be signed in the organism epoch in which the intent was frozen. So an act of the root that
+        // starts a new epoch voids earlier receipts.
         let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
         let mut report = Report::default();
         let mut passed = Vec::new();
@@ -92,9 +93,9 @@ impl EvidenceEvaluator {
                 }
             };
             let found = if attestation::is_json(&bytes) {
-                attestations::classify(&self.attestations, &bytes, &id)
+                attestations::classify(&self.attestations, &bytes, &commit)
             } else {
-                self.receipts.classify(&bytes, scope, &candidate, case)
+                self.receipts.classify(&bytes, scope, &candidate_digest, case)
             };
             match found {
                 Ok(EvidenceKind::Receipt(key, it)) => {

@@ -7,7 +7,7 @@ use redlatch_types::{Canonical, Digest, Envelope, PublicKey, Scope};
 
 use super::{Case, EvidenceKind};
 
-/// The receipts that count.
+/// Says whose receipts this verifier accepts, and how many receipts a landing needs.
 pub(super) struct Receipts {
     /// Keys of the configured runners.
     pub(super) runners: BTreeSet<PublicKey>,
@@ -20,11 +20,12 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// Checks what a file proves about a candidate. Receipts by ended keys are ignored.
+    /// Checks what a file proves about a candidate. A receipt is ignored if its signer is not an accepted runner, or if
+    /// the signer's key has been revoked or replaced.
     ///
     /// # Errors
-    /// A reason to reject: the file is no receipt. Or a configured runner has signed it, and it is about another
-    /// candidate or did not pass.
+    /// Returns a reason to reject if the file is not a receipt of this organism and epoch. Also returns a reason if an
+    /// accepted runner has signed a receipt that is about another candidate or did not pass.
     pub(super) fn classify(
         &self,
         bytes: &[u8],

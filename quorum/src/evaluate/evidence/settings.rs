@@ -23,7 +23,7 @@ pub struct EvidenceConfig {
     pub constitution_runners: bool,
     /// Minimum number of passed receipts. May be 0 only if attestations are required.
     pub receipts_min: usize,
-    /// Required in-toto attestations, one of each.
+    /// The kinds of in-toto attestations that a landing needs. It needs one attestation of each kind.
     pub attestations: Vec<AttestationConfig>,
 }
 
@@ -49,7 +49,7 @@ pub struct AttestationConfig {
     pub keys: Vec<String>,
     /// Minimum number of different signers.
     pub signatures_min: usize,
-    /// Required text in the predicate, by JSON pointer.
+    /// Maps a JSON pointer to the text that the predicate must have at that position.
     pub says: BTreeMap<String, String>,
 }
 

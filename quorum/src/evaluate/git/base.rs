@@ -1,4 +1,5 @@
-//! Finds the commit with which a candidate is compared, and shows other evaluators the difference.
+//! Finds the base, which is the commit with which a candidate is compared. Also gives the evaluators the difference
+//! between base and candidate: as changed paths, as touched blocks, or as the text of a patch.
 
 use redlatch_types::records::{BlockScopeV1, BlockV1, SovereignActionIntentV1};
 
@@ -6,39 +7,44 @@ use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
 use crate::evaluate::Case;
 
-/// Most bytes of the list of the files in a candidate.
+/// Maximum size of the listing of all files in a commit.
 pub(super) const LISTING_BYTES_MAX: u64 = 64 << 20;
 
 /// What a candidate adds, as text.
 pub(in crate::evaluate) struct Patch {
     /// The messages of the new commits, oldest first.
     pub(in crate::evaluate) messages: String,
-    /// The difference. No file counts as binary, because one byte could then hide its content.
+    /// The diff. Every file is shown as text. Otherwise one byte could make a file look binary, and hide its content.
     pub(in crate::evaluate) diff: String,
     pub(in crate::evaluate) paths: Vec<String>,
 }
 
 impl Quarantine {
-    /// The commit at which a new branch leaves the branch that its intent names, or else the default branch. `None` if
-    /// there is none or if anyone can push to that branch. The whole tree then counts as changed. The candidate must be
-    /// fetched.
+    /// Returns the base for a landing that creates a branch: the commit at which the candidate `new` forks from an
+    /// existing branch. That is the branch that the intent names as its base, or else the default branch. The caller
+    /// must have fetched the candidate.
     ///
-    /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
+    /// Returns `None` if no such commit is found, or if the existing branch is not protected. The whole tree then
+    /// counts as changed.
+    ///
+    /// If the landing has no named checks, the base in the intent is ignored, because the journal then lets the
+    /// proposer name any branch.
     pub(in crate::evaluate) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
-        let named = case.intent().base_optional.as_ref();
-        let named = named.filter(|_| !case.checks.is_empty());
-        let reference = match named {
-            Some(named) => named.reference.to_string(),
+        let named_base = case.intent().base_optional.as_ref();
+        let named_base = named_base.filter(|_| !case.checks.is_empty());
+        let reference = match named_base {
+            Some(base) => base.reference.to_string(),
+            // Only some refs are protected, so the test below needs the real name of the default branch.
             None if case.protection.is_some() => self.default_branch(new.format()).await?,
             None => "HEAD".to_owned(),
         };
         if case.is_free(&reference) {
             return None;
         }
-        let present = self.branch(new.format(), &reference).await.ok()?;
-        let head = match named {
-            Some(named) => ObjectId::new(&named.head.0)?,
-            None => present,
+        let fetched_head = self.branch(new.format(), &reference).await.ok()?;
+        let head = match named_base {
+            Some(base) => ObjectId::new(&base.head.0)?,
+            None => fetched_head,
         };
         let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
         let found = self.git(new.format()).await.ok()?.run("merge-base", &arguments).await.ok()?;
@@ -54,8 +60,9 @@ impl Quarantine {
     ) -> Result<Vec<String>, String> {
         let paths = async {
             let mut objects = self.candidate(landing).await?;
-            if let Some(named) = &intent.base_optional {
-                self.branch(landing.candidate.format(), named.reference.as_str()).await?;
+            // Fetch the branch of a named base, so that the clone has the base commit.
+            if let Some(named_base) = &intent.base_optional {
+                self.branch(landing.candidate.format(), named_base.reference.as_str()).await?;
             }
             let paths = walk::differing_paths(&mut objects, ObjectId::new(base).as_ref(), landing.candidate).await?;
             self.keep(objects);
@@ -64,10 +71,11 @@ impl Quarantine {
         paths.await.map_err(|fault: GitFault| fault.to_string())
     }
 
-    /// The blocks in a fetched candidate, which differs from its base in these paths.
+    /// Computes, for each block, the hash of its files in the fetched candidate `new`, and whether the landing touches
+    /// the block. `changed` lists the paths in which the candidate differs from its base.
     ///
     /// # Errors
-    /// A sentence that says why git does not list the files.
+    /// A sentence that says why git could not list the files.
     pub(in crate::evaluate) async fn resolve_blocks(
         &self,
         blocks: &[BlockV1],
@@ -84,7 +92,8 @@ impl Quarantine {
         Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }
 
-    /// The messages and the difference of a landing. `None` if they have more than `bytes_max` bytes.
+    /// Returns the commit messages and the diff of a landing, or `None` if together they exceed `bytes_max` bytes.
+    /// `old` is the head of the branch before the landing, and is `None` for a new branch.
     pub(in crate::evaluate) async fn patch(
         &self,
         case: &Case,
@@ -109,7 +118,7 @@ impl Quarantine {
             };
             let empty_tree = new.format().id_of("tree", b"");
             let old = old.or(empty_tree).ok_or(GitFault::Unreadable("diff-tree"))?;
-            let diff = [
+            let diff_arguments = [
                 "-c",
                 "core.quotePath=false",
                 "diff-tree",
@@ -120,7 +129,7 @@ impl Quarantine {
                 &old.to_string(),
                 &new.to_string(),
             ];
-            let diff = git.read("diff-tree", &diff, bytes_max - messages.len() as u64).await?;
+            let diff = git.read("diff-tree", &diff_arguments, bytes_max - messages.len() as u64).await?;
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             Ok(diff.map(|diff| Patch { messages: text(&messages), diff: text(&diff), paths }))
         };

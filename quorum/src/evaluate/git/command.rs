@@ -1,4 +1,4 @@
-//! Runs git as a child process.
+//! Runs git as a child process, for all work in the verifier's own clones (the quarantine).
 //!
 //! Git sees neither this process's environment nor the system's configuration. If the caller drops the future, git and
 //! its helper processes are killed.
@@ -71,9 +71,9 @@ pub(super) struct Git {
     pub(super) search_path: String,
     /// Protocols that a fetch may use, colon-separated.
     pub(super) protocols: String,
-    /// Address space of git, and of each of its helpers.
+    /// Limit for the address space of git, and of each of its helpers.
     pub(super) memory_bytes_max: u64,
-    /// More variables for git.
+    /// Further environment variables for git.
     pub(super) variables: Vec<(&'static str, OsString)>,
 }
 
@@ -83,7 +83,7 @@ const RUN_WITH_MEMORY_LIMIT: &str = "ulimit -v \"$1\" && shift && exec git \"$@\
 impl Git {
     /// The command that runs git with these arguments.
     pub(super) fn command<S: AsRef<OsStr>>(&self, folder: &Path, arguments: &[S]) -> Command {
-        // With a name in place of the path, the standard library would copy this whole process first.
+        // Use the shell's full path. With a bare name, the standard library would first fork this whole process.
         let mut command = Command::new("/bin/sh");
         command
             .args(["-c", RUN_WITH_MEMORY_LIMIT, "git"])
@@ -107,7 +107,7 @@ impl Git {
         command
     }
 
-    /// Runs git in the repository. A non-zero exit code is an error.
+    /// Runs git in the repository. A non-zero exit code is an error. `what` names the subcommand in errors.
     pub(super) async fn run<S: AsRef<OsStr>>(&self, what: &'static str, arguments: &[S]) -> Result<Output, GitFault> {
         self.run_in(&self.folder, what, arguments).await
     }
@@ -139,6 +139,7 @@ impl Git {
         let mut bytes = Vec::new();
         let mut limited = stdout.take(bytes_max.saturating_add(1));
         limited.read_to_end(&mut bytes).await.map_err(GitFault::Start)?;
+        // The reader allows one byte more than `bytes_max`. If that byte was read too, the output is too long.
         if limited.limit() == 0 {
             return Ok(None);
         }
@@ -165,8 +166,8 @@ impl Git {
             return Ok(output);
         }
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let last = stderr.lines().rfind(|line| !line.trim().is_empty());
-        Err(GitFault::Failed { what, stderr: last.unwrap_or("no error message").trim().to_owned() })
+        let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
+        Err(GitFault::Failed { what, stderr: last_line.unwrap_or("no error message").trim().to_owned() })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The hosts from which a verifier fetches added repositories, and how it logs in there.
 //!
-//! Persons name a repository's URL. The operator alone decides whether this verifier calls it.
+//! Persons can add a repository to the organism, and name its URL. This verifier fetches from that URL only if its own
+//! operator has configured a host whose prefix matches.
 
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
@@ -28,7 +29,8 @@ pub struct HostConfig {
     pub authority: PathBuf,
 }
 
-/// Reads a prefix. A folder may be relative to the configuration file. An absolute path loses its `..` parts.
+/// Reads a prefix. A folder may be given relative to the configuration file. In an absolute path, the `..` parts are
+/// resolved, and a final `/` is added.
 fn prefix<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = config::path_or_url(deserializer)?;
     if !text.starts_with('/') {
@@ -52,10 +54,12 @@ impl HostConfig {
     pub(super) fn check(&self) -> Result<(), SetupFailure> {
         let refuse = |what: String| SetupFailure::setting("evaluate.git.hosts", what);
         let prefix = &self.prefix;
+        // The prefix must include the whole host name. A bare scheme, such as `https:`, would match every host.
         let has_host = match prefix.split_once("://") {
             Some((_, rest)) => rest.contains('/'),
             None => !["https:", "http:", "ssh:", "https:/", "http:/", "ssh:/"].contains(&prefix.as_str()),
         };
+        // Git would read a leading `-` as an option, and `::` as the end of the name of a remote helper.
         if !has_host || !prefix.ends_with(['/', ':']) || prefix.starts_with('-') || prefix.contains("::") {
             return Err(refuse(format!("{prefix:?} must name a host or folder, and end with /")));
         }
@@ -63,7 +67,8 @@ impl HostConfig {
         self.secrets().try_for_each(|path| read(path).map(drop))
     }
 
-    /// Whether the URL is below the prefix. The rest must be a plain path, which cannot lead out again.
+    /// Whether the URL is below the prefix. The rest of the URL must be a plain path, so that it cannot lead out of the
+    /// prefix, as `..` would.
     pub(in crate::evaluate) fn allows(&self, url: &str) -> bool {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
         let rest = url.strip_prefix(&self.prefix);
@@ -76,10 +81,11 @@ impl HostConfig {
         files.map(PathBuf::as_path).filter(|it| !it.as_os_str().is_empty())
     }
 
-    /// The variables with which git logs in. Other users could read an argument.
+    /// Returns the environment variables with which git logs in. The secrets are not passed as arguments, because other
+    /// users of the machine can read a process's arguments.
     ///
-    /// Calls with the same `connection` share one ssh login. Its socket is in the clone. The path is relative, because an
-    /// absolute one could exceed the limit for sockets.
+    /// Calls with the same `connection` name share one ssh connection, whose control socket is in the clone. The
+    /// socket's path is relative, because an absolute path could exceed the length limit for sockets.
     pub(super) fn variables(&self, connection: Option<&str>) -> Result<Vec<(&'static str, OsString)>, FileError> {
         let mut variables = Vec::new();
         if !self.token_file.as_os_str().is_empty() {
@@ -99,9 +105,9 @@ impl HostConfig {
             variables.push(("GIT_SSL_CAINFO", self.authority.clone().into()));
         }
         if !self.ssh_key.as_os_str().is_empty() {
-            let kept =
+            let sharing_options =
                 connection.map(|it| format!(" {KEEP_SSH_CONNECTION} -o ControlPath={it}-%C")).unwrap_or_default();
-            let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"{kept}");
+            let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"{sharing_options}");
             variables.extend([("SSH_KEY", self.ssh_key.clone().into()), ("GIT_SSH_COMMAND", ssh.into())]);
         }
         Ok(variables)

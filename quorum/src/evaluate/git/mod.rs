@@ -5,9 +5,9 @@
 //!   refs/redlatch/candidate/<id> ─fetch─▶ own clone ─▶ objects, each hashed again ─▶ changed paths ─▶ rules
 //! ```
 //!
-//! Git could otherwise show another commit than the candidate, for example by replace refs. The evaluator never checks
-//! out files, runs nothing from the repository, and ignores submodules. It checks paths, sizes and ancestry. Other
-//! evaluators judge the content.
+//! The evaluator hashes each object itself, because git could return other content than the candidate's, for example
+//! through replace refs. The evaluator never checks out files, runs nothing from the repository, and does not look into
+//! submodules. It checks paths, sizes and ancestry. Other evaluators judge the content.
 
 mod base;
 mod command;
@@ -47,7 +47,7 @@ pub use settings::GitConfig;
 /// The evaluator.
 pub struct GitEvaluator {
     quarantine: Arc<Quarantine>,
-    /// `None` rejects every landing.
+    /// The repository whose landings this evaluator judges. With `None`, it rejects every landing.
     repository: Option<Name>,
     rules: Rules,
 }
@@ -84,6 +84,7 @@ impl GitEvaluator {
             Some(old) => Some(old),
             None => self.quarantine.fork_point(case, &new).await,
         };
+        // A new branch that points at its own fork point adds no commit, so there is no change to judge.
         if is_new_ref && base.as_ref() == Some(&new) {
             self.quarantine.keep(objects);
             return Ok(Report {
@@ -104,17 +105,18 @@ impl GitEvaluator {
         }
         self.quarantine.keep(objects);
         let mut report = self.rules.judge(base.as_ref(), &new, &change);
-        // Persons can still approve a change that is only too large.
+        // Check the listed lines only if the change could still land. Persons can approve one that is only too large.
         let could_land = report.against.is_empty() || report.is_only_too_large();
         if could_land && !self.has_listed_lines(case, land, new.format()).await? {
-            // Size is no longer the only objection, so remove the sentence that makes the queue ask persons.
+            // Size is not the only objection in this case, so remove the sentence that makes the queue ask persons.
             report.seen.retain(|it| it != super::ONLY_TOO_LARGE);
             report.against.push("the commit changes other lines than its proposal lists".to_owned());
         }
         Ok(report)
     }
 
-    /// Whether the proposer has listed the true lines. The journal has compared that list with refused work.
+    /// Whether the changed lines that the intent lists are the lines that the commit really changes. Also `true` if the
+    /// intent has no such list. The journal compares the list with refused work, so a false list could hide such work.
     async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, String> {
         let Some(listed) = case.intent().contents_optional.as_ref().and_then(|it| it.lines()) else {
             return Ok(true);

@@ -1,7 +1,7 @@
 //! Recognizes names that some operating system treats as git's own folder.
 
-/// Whether Linux, Windows or macOS would treat a name as `.git`. Git applies the same rules: letter case, trailing
-/// blanks and dots, NTFS streams and short names, characters that HFS+ ignores, and backslashes.
+/// Whether Linux, Windows or macOS would treat a name as `.git`. Like git's own test, this one allows for letter case,
+/// trailing blanks and dots, NTFS streams and short names, characters that HFS+ ignores, and backslashes as separators.
 pub(super) fn is_git_folder(name: &[u8]) -> bool {
     let text = String::from_utf8_lossy(name);
     let text: String = text.chars().filter(|it| !is_ignored(*it)).collect();

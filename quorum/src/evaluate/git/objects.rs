@@ -1,4 +1,5 @@
-//! Reads git objects, and checks the hash of each before its bytes are used.
+//! Reads git objects from the verifier's own clone, through a long-running `git cat-file` process. Each object is
+//! hashed again and compared with its id before its bytes are used.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -101,14 +102,16 @@ impl fmt::Debug for ObjectId {
     }
 }
 
-/// Requests after which a new process replaces git. Git keeps each pack mapped that it has read, and the kernel limits
-/// the number of mappings.
+/// After this many requests, a git process is not reused. Git keeps every pack that it has read mapped into memory, and
+/// the operating system limits the number of mappings.
 const REQUESTS_MAX: u32 = 10_000;
-/// Most checked objects that stay in memory for each process, and the largest one in bytes.
+/// Maximum number of checked objects that are cached for each git process.
 const CHECKED_MAX: usize = 32;
+/// Size of the largest object that is cached.
 const CHECKED_BYTES_MAX: usize = 16 << 10;
 
-/// Identifies a folder while a process works in it: device and inode. A folder that replaces it has another id.
+/// The device and inode of a folder. While a process still works in the folder, a new folder at the same path gets
+/// another id. So the id reveals that a clone was deleted and created again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FolderId(u64, u64);
 
@@ -127,10 +130,11 @@ pub(super) struct Objects {
     stdout: BufReader<ChildStdout>,
     git: Child,
     requests: u32,
-    /// Objects that have matched their ids, with their kinds. Several evaluators read the same commits and trees, and the
-    /// next landing reads them as its base.
+    /// A cache of objects whose hashes have been checked, by kind and id. It helps because several evaluators read the
+    /// same commits and trees, and the next landing reads them again as its base.
     checked: BTreeMap<(&'static str, ObjectId), Vec<u8>>,
-    /// False from the start of a request until it has succeeded. Unread bytes would become the next reply.
+    /// False from the start of a request until the request has succeeded. After a failed or cancelled request, the
+    /// process must not be reused: unread bytes would be mistaken for the next reply.
     is_ready: bool,
 }
 
@@ -167,7 +171,7 @@ impl Objects {
         self.is_ready && self.requests < REQUESTS_MAX
     }
 
-    /// Whether git still runs, and in this folder.
+    /// Whether the git process is still running, and was started in the folder `clone`.
     pub(super) fn is_running_in(&mut self, clone: FolderId) -> bool {
         self.clone == clone && matches!(self.git.try_wait(), Ok(None))
     }
@@ -187,8 +191,8 @@ impl Objects {
         Ok(id)
     }
 
-    /// The size of an object of this `kind`. Git reports it without proof, so it only decides whether to read the
-    /// object.
+    /// The size of an object of this `kind`. No hash confirms the size that git reports, so use it only to decide
+    /// whether to read the object.
     pub(super) async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         if let Some(content) = self.checked.get(&(kind, id.clone())) {
             return Ok(content.len() as u64);
@@ -230,6 +234,7 @@ impl Objects {
     async fn ask(&mut self, verb: &str, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         let name = id.to_string();
         let reply = self.request(verb, &name).await?;
+        // The reply is `<id> <kind> <size>`, or `<id> missing`.
         let mut words = reply.split(' ');
         match (words.next(), words.next(), words.next()) {
             (Some(found), Some(found_kind), Some(size)) if found == name && found_kind == kind => {

@@ -4,25 +4,26 @@ use super::{LandingRefs, ObjectId, Quarantine};
 use crate::evaluate::Case;
 
 impl Quarantine {
-    /// An objection, if the landing changes a path whose owners its intent does not name. A moved file changes both of
-    /// its paths, and a new ref without a base changes all paths.
+    /// Returns an objection if the landing changes a path that has owners, and the intent does not name those owners. A
+    /// moved file changes both of its paths, and a new ref without a base changes all paths.
     pub(super) async fn missing_owners(&self, case: &Case) -> Result<Option<String>, String> {
         let intent = case.intent();
-        let named = intent.needed_owners();
-        let Some(unnamed) = case.path_rules.with_owners().find(|it| !named.contains(&it.owners)) else {
+        let named_owners = intent.needed_owners();
+        // If the intent names the owners of every rule, no owner can be missing, and nothing needs to be fetched.
+        let Some(unnamed_rule) = case.path_rules.with_owners().find(|it| !named_owners.contains(&it.owners)) else {
             return Ok(None);
         };
         let land = intent.payload.land().ok_or("no landing")?;
         let base = land.base_commit(intent.base_optional.as_ref());
         if base.0.is_empty() {
-            return Ok(Some(format!("a new ref without a base also needs the owners of {unnamed}")));
+            return Ok(Some(format!("a new ref without a base also needs the owners of {unnamed_rule}")));
         }
         let candidate = &ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate, evidence: &intent.evidence };
         let changed = self.paths_against_base(intent, landing, &base.0).await?;
         Ok(changed.iter().find_map(|path| {
             let owners = &case.path_rules.rule_of(path)?.owners;
-            let is_missing = !owners.persons.is_empty() && !named.contains(owners);
+            let is_missing = !owners.persons.is_empty() && !named_owners.contains(owners);
             is_missing.then(|| format!("path {path} needs its owners ({owners}), but the proposal does not list it"))
         }))
     }

@@ -1,15 +1,17 @@
 //! The quarantine: the verifier's own clones of the repository. They are bare and without hooks, so nothing in them
 //! runs.
 //!
-//! Only refs of candidates and of named evidence are fetched, the branch that a new branch has left, and at first the
-//! default branch. One fetch brings all refs of a landing, unless a git gate has sent them ([`packs`]). Git checks the
-//! packs ([`checked_fetch`]), and the evaluator hashes each object again. A lost clone is simply created again.
+//! The *source* is the repository from which the clones fetch. They fetch only the refs of candidates and of their
+//! evidence, the branch from which a new branch forks, and, once at the start, the default branch (the *history*). One
+//! fetch gets all refs of a landing, unless a git gate has already sent them ([`packs`]). Git checks the packs
+//! ([`checked_fetch`]), and the evaluator hashes each object again. A lost clone is simply created again.
 //!
-//! A few processes of git stay ready to read refs and objects. So an evaluation of a known candidate starts no process,
-//! and an evaluation of a new one only fetches.
+//! A few git processes stay ready to read refs and objects. So the evaluation of a candidate that is already in the
+//! clone starts no process, and the evaluation of a new candidate starts only a fetch.
 //!
-//! An early fetch brings the same refs with the same checks, before the ballot. It runs beside the fetches of ballots, and
-//! a ballot waits for it only if the ballot needs all of its refs.
+//! A node can announce a landing before its ballot. This *hint* starts an *early fetch*, which gets the same refs with
+//! the same checks. An early fetch runs in parallel with the fetches of ballots. A ballot waits for an early fetch only
+//! if the ballot needs every ref that the early fetch gets.
 
 mod packs;
 
@@ -34,19 +36,21 @@ use packs::ReceivedEvidence;
 const CANDIDATES: &str = "refs/redlatch/candidate/";
 /// Refs of evidence in the source. Each points to one blob and is named by its SHA-256.
 const EVIDENCE: &str = "refs/redlatch/evidence/";
-/// The ref of the clone that has the branch which was fetched last.
+/// A ref in the clone. It points to the head of the most recently fetched branch.
 const BRANCH: &str = "refs/redlatch/branch";
-/// The ref of the clone that has the default branch as it was before the first landing.
+/// A ref in the clone. It points to the head that the default branch had before the first landing.
 const HISTORY: &str = "refs/redlatch/history";
-/// The kept ssh connection of the fetches for ballots.
+/// Name of the persistent ssh connection that the fetches for ballots share.
 const BALLOT_CONNECTION: &str = "ssh-ballot";
-/// That of early fetches. Their failure then cannot end the fetch of a ballot.
+/// Name of the ssh connection for early fetches. It is separate, so that their failure cannot break a ballot's fetch.
 const EARLY_CONNECTION: &str = "ssh-early";
 /// Largest evidence file, in bytes.
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
-/// Most idle processes of git. Evaluators and ballots run at the same time, and each evaluation needs its own.
+/// Maximum number of idle git processes. Evaluators and ballots run at the same time, and each evaluation needs its
+/// own.
 const IDLE_MAX: usize = 32;
-/// How long the first fetch of a clone may take. It brings the whole history, so it goes on after its ballot.
+/// How long the first fetch of a clone may take. It gets the whole history, so it may outlast the ballot that started
+/// it.
 const FIRST_FETCH_TIME: Duration = Duration::from_secs(30 * 60);
 /// Limits how many repositories this process fetches at once before their first landings.
 static HISTORY_FETCHES: Semaphore = Semaphore::const_new(2);
@@ -54,7 +58,8 @@ static HISTORY_FETCHES: Semaphore = Semaphore::const_new(2);
 /// How long the source may take to answer a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The memory limit also applies to packs that git maps. Without the two pack settings, git maps whole packs.
+/// The global git configuration for the clones. The two `packedGit` settings keep git from mapping whole packs into
+/// memory, because mapped packs count against git's memory limit.
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
     \tpackedGitWindowSize = 16m\n\tpackedGitLimit = 128m\n\
     [fetch]\n\tunpackLimit = 1\n[gc]\n\tauto = 0\n[maintenance]\n\tauto = false\n\
@@ -71,11 +76,12 @@ pub struct QuarantineConfig {
     pub search_path: String,
     /// Protocols that a fetch may use, colon-separated.
     pub protocols: String,
-    /// Address space of git, and of each of its helpers.
+    /// Limit for the address space of git, and of each of its helpers.
     pub memory_bytes_max: u64,
 }
 
-/// What a landing names in the source. The evaluators share one fetch of it.
+/// The candidate and the evidence files of a landing. Each has a ref in the source, and the evaluators share one fetch
+/// of these refs.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::evaluate) struct LandingRefs<'a> {
     pub(in crate::evaluate) candidate: &'a ObjectId,
@@ -161,19 +167,21 @@ impl Quarantine {
         }
     }
 
-    /// Logs in at the source as this host says.
+    /// Sets the credentials with which git logs in at the source.
     pub(super) fn with_host(self, host: HostConfig) -> Quarantine {
         Quarantine { host, ..self }
     }
 
-    /// Fetches a candidate and opens its objects. Give them back with [`Quarantine::keep`].
+    /// Fetches a candidate, and returns a git process that reads the clone's objects. After use, give the process back
+    /// with [`Quarantine::keep`].
     pub(super) async fn candidate(&self, landing: LandingRefs<'_>) -> Result<Objects, GitFault> {
         let reference = candidate_ref(landing.candidate);
         let (objects, _) = self.fetch(landing, &reference).await?;
         Ok(objects)
     }
 
-    /// Keeps git running for the next evaluation. Ends it instead if a request has failed or was cancelled.
+    /// Keeps git running for the next evaluation. Ends the process instead if it cannot be reused, for example after a
+    /// failed or cancelled request, or if enough processes are idle.
     pub(super) fn keep(&self, objects: Objects) {
         let mut idle = self.idle();
         if objects.is_reusable() && idle.len() < IDLE_MAX {
@@ -190,7 +198,7 @@ impl Quarantine {
         path.map_err(|error| format!("{}: {error}", folder.display()))
     }
 
-    /// Fetches the evidence file with this digest, unless a git gate has sent it.
+    /// Returns the evidence file with this digest. Fetches the file first, unless a git gate has sent it.
     pub(in crate::evaluate) async fn evidence(
         &self,
         landing: LandingRefs<'_>,
@@ -223,7 +231,8 @@ impl Quarantine {
     async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
         let format = landing.candidate.format();
         let early_refs = self.fetching.lock().await;
-        // A hint can add a huge commit to the refs of this landing. The ballot would then miss its deadline.
+        // Do not wait for an early fetch that also gets other refs. A hint could combine the refs of this landing with
+        // a huge commit, and the ballot would then miss its deadline.
         let needs_all_early_refs = early_refs.iter().all(|early| landing.all().any(|needed| needed == *early));
         if needs_all_early_refs {
             // Wait until the early fetch has ended.
@@ -231,18 +240,19 @@ impl Quarantine {
         }
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
-        // The name determines the content, so a known ref never changes.
+        // A ref's name contains the hash of its content, so a ref that the clone already has needs no new fetch.
         if let Some(id) = objects.resolve(reference).await? {
             return Ok((objects, id));
         }
         let mut missing = landing.missing_in(&mut objects).await?;
+        // Move the requested ref to the front.
         missing.retain(|it| it != reference);
         missing.insert(0, reference.to_owned());
-        // Git fetches nothing if the source lacks one of the refs. Then each ref is fetched alone. Once the candidate
-        // is there, the others are not tried together again.
-        let is_new = missing.contains(&candidate_ref(landing.candidate));
-        let has_all = is_new && missing.len() > 1 && self.fetch_refs(&git, &missing).await.is_ok();
-        if !has_all {
+        // First try all missing refs in one fetch. Git fetches nothing if the source lacks one of them, so after a
+        // failure fetch only the requested ref. Once the clone has the candidate, each further ref is fetched alone.
+        let lacks_candidate = missing.contains(&candidate_ref(landing.candidate));
+        let has_fetched_all = lacks_candidate && missing.len() > 1 && self.fetch_refs(&git, &missing).await.is_ok();
+        if !has_fetched_all {
             self.fetch_refs(&git, &missing[..1]).await?;
         }
         // The running process finds refs and packs that were added after its start.
@@ -267,6 +277,7 @@ impl Quarantine {
         if missing.is_empty() {
             return Ok(());
         }
+        // Record which refs this early fetch gets. Then release `fetching`, so that ballots can fetch in the meantime.
         early_refs.clone_from(&missing);
         let running = self.early_fetch.lock().await;
         drop(early_refs);
@@ -286,15 +297,15 @@ impl Quarantine {
 
     /// Runs a fetch, after the first fetch of the clone has ended.
     async fn run_fetch(&self, git: &Git, refspecs: Vec<String>, connection: &str) -> Result<(), GitFault> {
-        let first = Arc::clone(&self.first_fetch).lock_owned().await;
+        let first_fetch_lock = Arc::clone(&self.first_fetch).lock_owned().await;
         let fetch = self.fetch_specs(git, refspecs, connection)?;
         if has_packs(git) {
-            drop(first);
+            drop(first_fetch_lock);
             return fetch.await;
         }
         // The first fetch runs in its own task, which keeps the lock even if the ballot or the hint runs out of time.
         let task = world::spawn(async move {
-            let _first = first;
+            let _guard = first_fetch_lock;
             world::timeout(FIRST_FETCH_TIME, fetch).await
         });
         task.await.ok().and_then(Result::ok).ok_or(GitFault::Unreadable("fetch"))?
@@ -311,12 +322,13 @@ impl Quarantine {
 
     /// Fetches the default branch into an empty clone. Tries only once, because a history can be large.
     pub(super) async fn fetch_history(&self) -> Result<(), GitFault> {
+        // If the lock is held, another task is already fetching the history.
         let Ok(mut has_tried) = self.has_tried_history.try_lock() else {
             return Ok(());
         };
         let git = self.git(ObjectFormat::Sha1).await?;
-        let other = Git { folder: self.folder_of(ObjectFormat::Sha256), ..git.clone() };
-        if *has_tried || has_packs(&git) || has_packs(&other) {
+        let sha256_git = Git { folder: self.folder_of(ObjectFormat::Sha256), ..git.clone() };
+        if *has_tried || has_packs(&git) || has_packs(&sha256_git) {
             return Ok(());
         }
         // The semaphore is never closed.
@@ -336,7 +348,7 @@ impl Quarantine {
         world::timeout(FIRST_FETCH_TIME, fetch).await.map_err(|_| GitFault::Unreadable("fetch"))?
     }
 
-    /// A fetch that borrows nothing, so that it can outlive its ballot.
+    /// Returns a future that fetches `refspecs`. The future borrows nothing, so that it can outlive its ballot.
     fn fetch_specs(
         &self,
         git: &Git,
@@ -366,7 +378,7 @@ impl Quarantine {
         ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }
 
-    /// The full name of the default branch. `None` if the source does not say it.
+    /// The full name of the default branch. `None` if the source does not report that name.
     pub(super) async fn default_branch(&self, format: ObjectFormat) -> Option<String> {
         let git = Git { variables: self.host.variables(None).ok()?, ..self.git(format).await.ok()? };
         let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await.ok()?;
@@ -375,10 +387,12 @@ impl Quarantine {
         Some(name.to_owned())
     }
 
-    /// Logs in at the source, and fetches nothing. The error leaves out git's words, which could repeat a token.
+    /// Tests whether the verifier can log in at the source, and fetches nothing. The error omits git's own message,
+    /// which could contain a token.
     pub(in crate::evaluate) async fn probe(&self, stage: Stage) -> Result<(), String> {
         let git = self.git(ObjectFormat::Sha1).await.map_err(|_| "cannot create its clone")?;
-        // `redlatch dev` without `--repo` names a folder that the user creates later, or never.
+        // `redlatch dev` without `--repo` names a folder that the user creates later, or never. So in a development
+        // organism, a missing folder that was never fetched is not a fault.
         let path = Path::new(&self.config.source);
         if stage == Stage::Development && path.is_absolute() && !path.exists() && !has_packs(&git) {
             return Ok(());
@@ -389,7 +403,7 @@ impl Quarantine {
         listed.ok().and_then(Result::ok).map(drop).ok_or_else(|| "cannot fetch".to_owned())
     }
 
-    /// Git in the clone of an object format.
+    /// Returns the settings that run git in the clone for an object format. Creates the clone if needed.
     pub(super) async fn git(&self, format: ObjectFormat) -> Result<Git, GitFault> {
         let _guard = self.fetching.lock().await;
         self.clone_of(format).await
@@ -400,7 +414,7 @@ impl Quarantine {
         let clone = FolderId::of(&git.folder)?;
         let found = {
             let mut idle = self.idle();
-            // Ends the processes of a deleted clone.
+            // Each process that the search skips is removed and dropped. That ends the processes of a deleted clone.
             let mut of_format = idle.extract_if(.., |it| it.format() == format);
             of_format.find_map(|mut it| it.is_running_in(clone).then_some(it))
         };

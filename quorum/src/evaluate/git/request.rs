@@ -1,5 +1,8 @@
-//! Evaluator `request`: builds the commit of a landing request again, and compares it with the one that the gate has
-//! built. It also checks that any landing names the owners of its paths. No setting turns it off.
+//! Evaluator `request`. For a landing request in the queue, the git gate builds the commit that lands: a merge, rebase
+//! or squash. This evaluator builds that commit again, and compares the two commits.
+//!
+//! It also checks that every landing, in the queue or not, names the owners of its changed paths. No setting turns this
+//! evaluator off.
 
 use std::io::{Seek, Write};
 use std::process::Output;
@@ -29,6 +32,7 @@ impl Objects for Git {
 }
 
 impl RequestEvaluator {
+    /// Fetches a commit and its evidence, and returns the settings that run git in the clone.
     async fn fetch(&self, commit: &Bytes, evidence: &[Digest]) -> Result<Git, String> {
         let candidate = &ObjectId::new(&commit.0).ok_or("a commit is not a full object id")?;
         self.0.clone_with(LandingRefs { candidate, evidence }).await?;
@@ -36,6 +40,7 @@ impl RequestEvaluator {
     }
 
     async fn judge(&self, case: &Case) -> Result<Report, String> {
+        // An exact request lands the agent's own commit, so the gate has built nothing.
         let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
         let mut report = if is_built { self.judge_build(case).await? } else { Report::default() };
         if report.against.is_empty() && case.path_rules.has_owners() {
@@ -47,6 +52,8 @@ impl RequestEvaluator {
         Ok(report)
     }
 
+    /// Checks that the candidate is the commit that the request asks for. If the intent states the digest of a change
+    /// for persons to approve, also checks that the commit has this digest.
     async fn judge_build(&self, case: &Case) -> Result<Report, String> {
         let intent = case.intent();
         let land = intent.payload.land().ok_or("no request")?;
@@ -57,12 +64,15 @@ impl RequestEvaluator {
         self.fetch(&land.new, &intent.evidence).await?;
         self.fetch(&request.head, &[]).await?;
         let persons_decide = intent.required_authority_variant == AuthorityVariant::Human;
-        // The gate has stated the digest of the review too, so it may differ from what persons have seen.
+        // Check the final commit, and also the commit that persons have reviewed. The digest in the review is only the
+        // gate's word, so it might not match the commit that the persons have seen.
         for land in [Some(land), intent.approved_review().map(|it| &it.land)].into_iter().flatten() {
             let git = self.fetch(&land.new, &[]).await?;
             let rebuild = Rebuild::new(&git, request, &land.old);
+            // This call rebuilds the commit, and fails if the result is a different commit.
             match rebuild.restores_undone(&land.new).await {
-                // The journal does not know a rollback below level 11, or one that a recovery has lost.
+                // Only persons may restore work that a rollback has undone. The journal cannot always enforce that: it
+                // does not remember a rollback from before feature level 11, or a rollback that a recovery has lost.
                 Ok(true) if !persons_decide => {
                     return Ok(Report::against("the commit restores work that a stop has undone".to_owned()));
                 }
@@ -70,12 +80,12 @@ impl RequestEvaluator {
                 Err(fault @ BuildError::Git(_)) => return Err(fault.to_string()),
                 Err(other) => return Ok(Report::against(other.to_string())),
             }
-            if let Some(ChangeApprovalV1::Review(signed, _) | ChangeApprovalV1::Approved(signed, _)) =
+            if let Some(ChangeApprovalV1::Review(stated_digest, _) | ChangeApprovalV1::Approved(stated_digest, _)) =
                 intent.change_optional.as_deref()
-                && rebuild.change_digest(&land.new, &checks).await.map_err(|it| it.to_string())? != *signed
+                && rebuild.change_digest(&land.new, &checks).await.map_err(|it| it.to_string())? != *stated_digest
             {
                 return Ok(Report::against(format!(
-                    "commit {} is another change than {signed}",
+                    "commit {} is another change than {stated_digest}",
                     hex::encode(&land.new.0)
                 )));
             }

@@ -1,4 +1,5 @@
-//! The operator's rules for changes: allowed paths, sizes and counts.
+//! The operator's rules for the evaluator `git`: which paths a candidate may change, which symbolic links it may add,
+//! and how large it may be. The module `walk` finds what the candidate changes, and this module judges the result.
 
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +53,8 @@ fn file_sizes(change: &Change) -> impl Iterator<Item = (&String, u64)> {
 }
 
 impl Limits {
-    /// How far a change is read. Persons can accept one above these limits, but only if it obeys all other rules.
+    /// Returns the limits up to which a change is read. They can be higher than the configured limits: persons can
+    /// accept a change that is too large, but only if it obeys all other rules, so the whole change must be checked.
     pub(super) fn for_reading(self) -> Limits {
         Limits {
             changed_files_max: self.changed_files_max.max(LANDING_FILES_MAX),
@@ -89,7 +91,7 @@ impl Rules {
         let bytes = file_sizes(change).map(|(_, size)| size).fold(0, u64::saturating_add);
         let files = change.paths.len();
         let too_large = self.check_sizes(change, bytes);
-        // The rules about paths have not seen all of a list that was cut.
+        // If the list of paths was cut, some paths are unchecked. Then size may not be the only objection.
         let is_only_too_large = against.is_empty() && !too_large.is_empty() && !change.truncated;
         against.extend(too_large);
         let files = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
@@ -137,11 +139,14 @@ impl Rules {
         against
     }
 
+    /// Returns the objection to the symbolic link at `path`, or `None` if the link is allowed. `link` is where the link
+    /// leads, and is `None` if its target was not read.
     fn check_link(&self, path: &str, link: Option<&Target>) -> Option<String> {
         let what = match link {
             None if self.symlinks == Symlinks::Inside => " whose target was not read".to_owned(),
             None => "; evaluate.git.symlinks allows none".to_owned(),
             Some(Err(why)) => format!(" that may lead out of the repository: {why}"),
+            // If no target causes an objection, the `?` returns `None`.
             Some(Ok(targets)) => targets.iter().find_map(|target| {
                 let why = self.check_linked_folder(path, target)?;
                 Some(format!(" to {target:?}: {why}"))
@@ -150,8 +155,10 @@ impl Rules {
         Some(format!("path {path} is a symbolic link{what}"))
     }
 
-    /// Checks a link to a folder. It gives every file in that folder a second path, now and later. No file may get a
-    /// path that the rules do not allow.
+    /// Returns why a link from `path` to `target` is not allowed, or `None` if it is allowed.
+    ///
+    /// If the target is a folder, the link gives a second path to every file in it, also to files that are added later.
+    /// No file may get a path that the rules do not allow.
     fn check_linked_folder(&self, path: &str, target: &str) -> Option<String> {
         let prefix = |folder: &str| match folder {
             "" => String::new(),
@@ -160,11 +167,14 @@ impl Rules {
         // Each file has one path below the link, and one below the target.
         let by_link = prefix(path);
         let by_target = prefix(target);
+        // A name that is forbidden below the link must also be forbidden below the target.
         let mut forbidden = self.forbidden.iter();
         if let Some(pattern) = forbidden.find(|it| !it.is_narrower_in(&by_link, &by_target)) {
             let pattern = pattern.text();
             return Some(format!("it could hold paths that {pattern} forbids"));
         }
+        // Either everything below the link is allowed, or each name that is allowed below the target is also allowed
+        // below the link.
         let mut allowed = self.allowed.iter();
         let is_allowed = allowed.any(|it| it.matches_all_in(&by_link))
             || self.allowed.iter().all(|it| it.is_narrower_in(&by_target, &by_link));

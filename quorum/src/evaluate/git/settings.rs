@@ -35,9 +35,9 @@ pub struct GitConfig {
     pub file_bytes_max: u64,
     /// Largest sum of all changed files, in bytes.
     pub changed_bytes_max: u64,
-    /// Most changed paths.
+    /// Largest number of changed paths.
     pub changed_files_max: u64,
-    /// Most commits between the old and the new head.
+    /// Largest number of commits between the old and the new head.
     pub commits_max: u64,
     /// Hosts from which added repositories are fetched.
     pub hosts: Vec<HostConfig>,

@@ -1,6 +1,7 @@
-//! Keeps a clone fast. Each landing adds a pack and some refs, and every later fetch reads all of them.
+//! Keeps a clone fast. Each landing adds a pack and some refs, and every later fetch reads all of them. So
+//! when a clone has too many packs, a background task merges the packs and deletes old refs.
 //!
-//! No object is deleted, so a running evaluation keeps what it has. A deleted ref is fetched again if it is needed.
+//! No object is deleted, so a running evaluation is not affected. A deleted ref is fetched again if it is needed.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError};
@@ -13,10 +14,11 @@ use super::command::{Git, GitFault};
 /// Number of packs that triggers a repack.
 const PACKS_MAX: usize = 32;
 
-/// Refs that stay. They tell the source which commits the clone has.
+/// Number of recent refs that are not deleted. In a fetch, they tell the source which commits the clone already has.
 const REFS_KEPT: usize = 32;
 
-/// Merges the small packs, and copies a large one only when the small ones have caught up with it.
+/// Arguments of a repack that merges the small packs. It rewrites a large pack only when the small packs together have
+/// grown to a similar size.
 const REPACK: [&str; 7] = ["repack", "-d", "-q", "-n", "--geometric=2", "--window=0", "--threads=1"];
 
 /// Repacks the clones of one repository in the background.
@@ -56,7 +58,7 @@ impl Upkeep {
         });
     }
 
-    /// Returns the refs that stay.
+    /// Adds `fetched` to the recent refs, and returns all recent refs. They must not be deleted.
     fn remember(&self, fetched: &[String]) -> VecDeque<String> {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         fetched.iter().for_each(|it| recent.push_front(it.clone()));
@@ -65,6 +67,7 @@ impl Upkeep {
     }
 }
 
+/// Counts the packs of a clone.
 fn packs(git: &Git) -> usize {
     let files = std::fs::read_dir(git.folder.join("objects/pack")).into_iter().flatten().flatten();
     files.filter(|entry| entry.path().extension().is_some_and(|extension| extension == "pack")).count()

@@ -17,7 +17,7 @@ use super::rules::Limits;
 /// Largest commit or tree, in bytes.
 const OBJECT_BYTES_MAX: u64 = 16 << 20;
 
-/// The bits of a mode that git uses. Other bits have no effect on a checkout.
+/// The bits of an entry's mode from which git takes its kind. The other bits do not change the kind in a checkout.
 const MODE_KIND: u32 = 0o170_000;
 const MODE_TREE: u32 = 0o040_000;
 const MODE_FILE: u32 = 0o100_000;
@@ -49,6 +49,7 @@ pub(super) struct Change {
     pub(super) truncated: bool,
 }
 
+/// One entry of a git tree.
 #[derive(Clone, PartialEq, Eq)]
 struct Entry {
     mode: u32,
@@ -85,7 +86,8 @@ pub(super) async fn change(
     Ok(change)
 }
 
-/// The paths that differ between two commits, which need not be related. Reads no file.
+/// The paths that differ between two commits, which need not be related. Reads no file's content, because
+/// its limit for the size of a file is 0.
 pub(super) async fn differing_paths(
     objects: &mut Objects,
     old: Option<&ObjectId>,
@@ -110,29 +112,29 @@ pub(super) async fn differing_paths(
     }
 }
 
-/// Whether `old` is among the commits `next` and their ancestors.
+/// Whether `old` is among the commits `parents` and their ancestors. Adds each commit that it reads to `commits_read`.
 async fn descends(
     objects: &mut Objects,
     old: &ObjectId,
-    next: Vec<ObjectId>,
+    parents: Vec<ObjectId>,
     limits: &Limits,
-    read: &mut u64,
+    commits_read: &mut u64,
 ) -> Result<bool, GitFault> {
-    let mut seen: BTreeSet<ObjectId> = next.iter().cloned().collect();
-    let mut next: VecDeque<ObjectId> = next.into();
-    while let Some(id) = next.pop_front() {
+    let mut seen: BTreeSet<ObjectId> = parents.iter().cloned().collect();
+    let mut pending: VecDeque<ObjectId> = parents.into();
+    while let Some(id) = pending.pop_front() {
         if id == *old {
             return Ok(true);
         }
-        *read += 1;
-        if *read > limits.commits_max {
+        *commits_read += 1;
+        if *commits_read > limits.commits_max {
             return Err(GitFault::TooMany {
                 what: "commits between the old and the new head",
                 max: limits.commits_max,
             });
         }
         let (_, parents) = commit(objects, &id).await?;
-        next.extend(parents.into_iter().filter(|it| seen.insert(it.clone())));
+        pending.extend(parents.into_iter().filter(|it| seen.insert(it.clone())));
     }
     Ok(false)
 }
@@ -145,6 +147,7 @@ async fn compare(
     limits: &Limits,
     change: &mut Change,
 ) -> Result<(), GitFault> {
+    // The folders that are still to be compared, each as its path prefix, its depth, its old tree and its new tree.
     let mut pairs = vec![(String::new(), 0, old, Some(new))];
     let mut folders = 0;
     while let Some((prefix, depth, old, new)) = pairs.pop() {
@@ -175,6 +178,7 @@ async fn compare(
                 pairs.push((format!("{path}/"), depth + 1, old_folder, new_folder));
             }
             let is_file = |entry: &&Entry| !entry.is_tree();
+            // A folder is not a changed path itself. Its files are compared in a later round.
             if old_entry.filter(is_file).is_none() && new_entry.filter(is_file).is_none() {
                 continue;
             }

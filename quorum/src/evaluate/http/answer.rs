@@ -1,4 +1,4 @@
-//! Checks a judge's answer and converts it to a report.
+//! Checks the answer of a judge, the external service that the evaluator `http` asks, and converts it to a report.
 
 use redlatch_types::records::Text;
 use redlatch_types::sign::{preimage, verify};
@@ -10,7 +10,7 @@ use crate::evaluate::{Case, Report, json};
 
 /// Names the record type in the signed bytes, so that a signature cannot be used for another type.
 const RECORD_TYPE: &str = "http_judgement";
-/// Most reasons that a judge may give.
+/// Maximum number of reasons that a judge may give.
 const REASONS_MAX: usize = 30;
 
 /// How answers are authenticated.
@@ -76,7 +76,8 @@ pub(super) fn read(
     }
 }
 
-/// The signature covers the exact bytes of the body, so it does not depend on a canonical form of JSON.
+/// Checks that `key` has signed the reply. The signature covers the exact bytes of the body, so it does not depend on a
+/// canonical form of JSON.
 fn check_signature(reply: &Reply, key: &PublicKey, scope: Scope) -> Result<(), String> {
     let signature = reply.signature.as_deref().and_then(|it| hex::decode(it).ok());
     let signature = signature.and_then(|it| it.try_into().ok()).map(Signature);

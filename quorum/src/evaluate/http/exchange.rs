@@ -1,4 +1,5 @@
-//! Sends one question to the judge and reads one answer. The panel sets the deadline.
+//! Sends one question to the judge, the external service that the evaluator `http` asks, and reads one answer. This
+//! module has no timeout, because the `Panel` that runs the evaluators sets the deadline.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode, response};

@@ -4,9 +4,9 @@
 //!   Case ─▶ Question (JSON) ── POST ──▶ judge ── JSON ──▶ authentic? for this question? ─▶ verdict and reasons
 //! ```
 //!
-//! Answers are authenticated either by mutual TLS or by a signature. The configuration chooses one of the two, and an
-//! answer cannot. Each connection serves one question. There are no redirects or retries: every failure
-//! rejects.
+//! Answers are authenticated either by mutual TLS or by a signature. The configuration chooses the method, so an
+//! answer cannot switch to the other method. Each connection serves one question. There are no redirects or retries:
+//! after any failure, the evaluator rejects the intent.
 
 mod answer;
 mod exchange;

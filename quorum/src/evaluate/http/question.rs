@@ -1,4 +1,5 @@
-//! The question to a judge: the intent as readable members, and as the exact bytes of its digest.
+//! Builds the JSON question that the evaluator `http` sends to its judge, an external service. The question has the
+//! intent twice: as readable members, and as the exact bytes from which the intent's digest is computed.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use redlatch_types::records::ResourceRef;
@@ -20,7 +21,8 @@ struct Question<'a> {
     nonce: String,
     action: &'static str,
     resource: Resource<'a>,
-    /// Heads of the resource. `null` for changes of the organism itself.
+    /// `old` and `new` are the resource's heads before and after the action. They are `null` for changes of the
+    /// organism itself.
     old: Option<String>,
     new: Option<String>,
     /// Absent unless the action is a guarded call.

@@ -27,7 +27,8 @@ pub struct HttpConfig {
     pub key: PathBuf,
     /// Public key that signs the judge's answers, in hex.
     pub judge_key: String,
-    /// The proxy through which the judge is reached, `http://host:port`. Empty: none, whatever the environment says.
+    /// The proxy through which the judge is reached, `http://host:port`. Empty: no proxy, even if the environment names
+    /// one.
     pub proxy: String,
 }
 
@@ -49,11 +50,14 @@ impl HttpConfig {
         Ok(HttpEvaluator { judge: Judge(service), authentication, organism })
     }
 
-    fn connector(&self, own: Option<ClientCertificate<'_>>) -> Result<ExternalConnector, SetupFailure> {
-        let connector = match (self.authority.as_os_str().is_empty(), own) {
-            (false, _) => ExternalConnector::new(&self.authority, own, "http/1.1"),
+    /// Builds the TLS settings for connections to the judge.
+    fn connector(&self, client_certificate: Option<ClientCertificate<'_>>) -> Result<ExternalConnector, SetupFailure> {
+        let uses_system_authorities = self.authority.as_os_str().is_empty();
+        let connector = match (uses_system_authorities, client_certificate) {
+            (false, _) => ExternalConnector::new(&self.authority, client_certificate, "http/1.1"),
             (true, None) => ExternalConnector::with_system_roots(None),
-            // Only the connection authenticates such answers, so every public authority could approve a landing.
+            // With mutual TLS the answers are not signed, so only the judge's certificate authenticates them. If the
+            // system's authorities were trusted, each of them could issue such a certificate, and approve a landing.
             (true, Some(_)) => {
                 let what = "not set: without `judge_key`, name the authority of the judge";
                 return Err(SetupFailure::setting("evaluate.http.authority", what));
@@ -62,11 +66,12 @@ impl HttpConfig {
         connector.map_err(|fault| SetupFailure::setting("evaluate.http", fault.to_string()))
     }
 
-    /// How answers are authenticated. Exactly one way must be set, because an attacker would use the weaker of two.
+    /// Returns this verifier's client certificate, if it has one, and the method that authenticates answers. Exactly
+    /// one method must be configured, because an attacker would use the weaker of two.
     fn authentication(&self) -> Result<(Option<ClientCertificate<'_>>, Authentication), SetupFailure> {
-        let set = |path: &PathBuf| !path.as_os_str().is_empty();
+        let is_set = |path: &PathBuf| !path.as_os_str().is_empty();
         let key = "evaluate.http.judge_key";
-        match (set(&self.certificate), set(&self.key), !self.judge_key.is_empty()) {
+        match (is_set(&self.certificate), is_set(&self.key), !self.judge_key.is_empty()) {
             (true, true, false) => Ok((Some((&self.certificate, &self.key)), Authentication::Connection)),
             (false, false, true) => {
                 let texts = std::slice::from_ref(&self.judge_key);

@@ -1,13 +1,16 @@
-//! Evaluator `impact`: computes which files a change reaches beyond its diff, and checks them against this verifier's
-//! rules.
+//! Evaluator `impact`: computes which files a change *reaches*, and checks them against this verifier's rules. A change
+//! reaches the files outside its diff that refer to the changed files, directly or through other files.
 //!
 //! ```text
 //!   own clone ─▶ redlatch-brain, in the sandbox of `command` ─▶ Answer ─▶ complete? ─▶ rules ─▶ Report
 //!                  └ writes: a cache beside the clone
 //! ```
 //!
-//! The program has no network, so no verifier depends on a shared answer. References match only by name and import. So
-//! this evaluator runs only beside `git`, and can only add a rejection.
+//! Each verifier runs the brain's program itself, without a network, so no verifier depends on a shared service. The
+//! first run indexes the whole repository (an *ingest*), which can take longer than a ballot.
+//!
+//! The brain matches references only by names and imports, so it can miss some. Therefore this evaluator runs only
+//! together with `git`, and can only add a rejection.
 
 mod rules;
 mod settings;
@@ -30,16 +33,17 @@ use super::{Case, Evaluator, Report, json};
 use rules::Rules;
 pub use settings::ImpactConfig;
 
-/// The most reached files that the brain lists. A longer list is truncated, which rejects.
+/// Maximum number of reached files that the brain lists. If it truncates the list, the evaluator rejects the change.
 const FILES_MAX: u32 = 1_000;
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 
 /// The evaluator.
 pub struct ImpactEvaluator {
-    /// Its own deadline is longer than that of a ballot, so that a first ingest can finish.
+    /// Runs the brain. The program's deadline is longer than that of a ballot, so that a first ingest can finish.
     program: CommandEvaluator,
     quarantine: Arc<Quarantine>,
     rules: Arc<Rules>,
+    /// How long a ballot waits for the program.
     deadline: Duration,
 }
 
@@ -73,7 +77,7 @@ impl ImpactEvaluator {
         file::create_private_folder(&cache).map_err(|error| error.to_string())?;
         let options =
             [format!("--repo={}", clone.display()), format!("--at={new}"), format!("--cache={}", cache.display())];
-        // With these options, the hits include the files that only an equal name reaches.
+        // With these options, the answer also lists files whose only link to the change is a matching name.
         let command = ["--local", "-o", "json", "ask"].map(str::to_owned);
         let job = Job {
             arguments: options.into_iter().chain(command).collect(),
@@ -95,7 +99,7 @@ impl ImpactEvaluator {
     }
 }
 
-/// Says why the program has failed. It prints the cause as JSON, unless it has crashed.
+/// Says why the program has failed. The program prints the cause as JSON, unless it has crashed.
 fn failure(status: ExitStatus, output: &[u8]) -> String {
     let printed: Value = serde_json::from_slice(output).unwrap_or_default();
     match printed["error"]["cause"].as_str() {
@@ -113,7 +117,8 @@ impl Evaluator for ImpactEvaluator {
         class == ActionClass::Land
     }
 
-    /// A little longer than its own deadline, so that the finding says what to do.
+    /// The panel waits a little longer than this evaluator does. So the evaluator's own message about the timeout,
+    /// which says what to do, gets into the finding.
     fn deadline(&self) -> Option<Duration> {
         Some(self.deadline + settings::MARGIN)
     }

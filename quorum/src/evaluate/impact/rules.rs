@@ -1,4 +1,6 @@
-//! The operator's rules for what a change may reach.
+//! The operator's rules for the evaluator `impact`. The brain lists the files that a change *reaches*: unchanged files
+//! that depend on the changed ones. Each listed file is a *hit*, and its *hops* count the references between the file
+//! and the change. The rules reject a change that reaches a guarded path, or has too many dependants.
 
 use redlatch_brain_model::{Answer, Hit, HitKind, LimitKind, Verdict};
 use redlatch_types::pattern::Pattern;
@@ -51,14 +53,15 @@ impl Rules {
         Report { seen: std::iter::once(counts).chain(limits).collect(), against }
     }
 
-    /// Whether the change reaches this file. Changing together in earlier commits does not count, because the proposer
+    /// Whether the change reaches this file. A file that the change itself edits (`Target`) does not count.
+    /// Neither does a file that was only changed together with it in earlier commits (`CoChange`), because the proposer
     /// writes a part of that history.
     fn is_reached(&self, hit: &Hit) -> bool {
         !matches!(hit.kind, HitKind::Target | HitKind::CoChange) && hit.hops.is_none_or(|hops| hops <= self.hops)
     }
 }
 
-/// Why the answer is not the whole impact of `commit`.
+/// Returns why the answer does not describe the whole impact of `commit`, or `None` if it does.
 fn gap(commit: &str, answer: &Answer) -> Option<String> {
     if answer.commit != commit {
         return Some(format!("the answer is about commit {}", answer.commit));

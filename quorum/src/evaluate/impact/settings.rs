@@ -15,9 +15,9 @@ use crate::evaluate::command::{CommandConfig, Host, Protection};
 
 /// The time between the evaluator's own deadline and that of the panel.
 pub(super) const MARGIN: Duration = Duration::from_secs(1);
-/// The brain follows references no further.
+/// The longest chain of references that the brain follows.
 const HOPS_MAX: u32 = 3;
-/// How long a run may go on after its ballot has stopped waiting.
+/// How long the brain's program may run. It keeps running after its ballot has stopped waiting.
 const RUN_SECONDS_MAX: u64 = 30 * 60;
 
 /// The section `[evaluate.impact]`.
@@ -30,13 +30,13 @@ pub struct ImpactConfig {
     pub guarded_paths: Vec<String>,
     /// How many references may lie between the change and a file that counts as reached: 1 to 3.
     pub hops: u32,
-    /// Most reached files, without tests and documents.
+    /// Largest number of reached files, not counting tests and documents.
     pub dependants_max: u32,
     /// How long a ballot waits for the impact, in milliseconds.
     pub deadline_ms: u64,
     /// Address space of each of the program's processes, in bytes.
     pub memory_bytes_max: u64,
-    /// Protections that may be missing in the kernel: `files`, `signals`.
+    /// Protections of the sandbox that the Linux kernel may lack: `files`, `signals`.
     pub may_lack: Vec<Protection>,
 }
 
@@ -89,8 +89,10 @@ impl ImpactConfig {
         })
     }
 
+    /// Builds the rules from these settings.
+    ///
     /// # Errors
-    /// [`SetupFailure::Setting`].
+    /// [`SetupFailure::Setting`] if a setting is invalid.
     pub(in crate::evaluate) fn rules(&self) -> Result<Rules, SetupFailure> {
         if !(1..=HOPS_MAX).contains(&self.hops) {
             let what = format!("must be 1 to {HOPS_MAX}");

@@ -1,4 +1,4 @@
-//! The schema of a model's answer, and its conversion to a report.
+//! The schema of the answer that a language model gives to the evaluator `model`, and its conversion to a report.
 
 use redlatch_link::model::object_schema;
 use serde::Deserialize;
@@ -41,10 +41,10 @@ pub(super) fn schema() -> Value {
     }))
 }
 
-/// The verdict of `model` on a change of these paths.
+/// Converts the answer of `model` to a report. `paths` are the paths that the change touches.
 ///
 /// # Errors
-/// A sentence, if the answer is not in the schema, or is not about this change.
+/// A sentence, if the answer is not in the schema, has no summary, or approves with a finding about another path.
 pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<Report, String> {
     let answer: Answer = json::read(bytes).map_err(|fault| format!("the model's answer is invalid: {fault}"))?;
     if answer.summary.trim().is_empty() {

@@ -1,4 +1,5 @@
-//! What the journal remembers of guarded calls, so that it can refuse their repeats.
+//! What the journal remembers of guarded calls, so that it can refuse their repeats. Two calls are the same call if
+//! they have the same *identity*, which is a digest. `crate::repeats` has the rules.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +10,11 @@ use redlatch_types::{Digest, IntentDigest};
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct CallMemory {
-    /// The last done call of each identity.
+    /// For each identity, the last call that has ended with the outcome `done`.
     #[n(0)]
     pub done: BTreeMap<Digest, DoneCall>,
-    /// State time of the first tick after the last recovery that has lost leaves. `u64::MAX` until that tick.
+    /// Set after a recovery that has lost leaves: calls from before this state time may be missing from `done`. It is
+    /// the time of the first tick after that recovery, and `u64::MAX` until that tick.
     #[n(1)]
     pub lost_until: Option<u64>,
 }
@@ -33,7 +35,7 @@ pub struct DoneCall {
 }
 
 impl CallMemory {
-    /// Whether the state leaves the memory out of its bytes.
+    /// Whether the memory is empty. An empty memory is left out when the state is encoded.
     pub fn is_empty(&self) -> bool {
         self.done.is_empty() && self.lost_until.is_none()
     }

@@ -1,4 +1,7 @@
 //! What the state keeps about named checks and blocks. [`crate::checks`] has their rules.
+//!
+//! A *job* is one check of one commit on one base. Persons can allow a check several *tries*, which are runs on the
+//! same git tree. The journal counts the failed tries for each tree.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, LandingNote, OldTestsV1, RequestedV1};
@@ -11,22 +14,23 @@ pub struct CheckJob {
     /// The last request.
     #[n(0)]
     pub request: CheckRequestV1,
-    /// Who has sent it, or the agent for which a gate has.
+    /// The subject that has sent the request. If a git gate has sent it for an agent, this is the agent.
     #[n(1)]
     pub requester: SubjectId,
-    /// Its event id.
+    /// The event id of the request.
     #[n(2)]
     pub request_id: EventId,
-    /// Its state time.
+    /// The state time of the request.
     #[n(3)]
     pub requested_at: u64,
-    /// The answer to it.
+    /// The runner's result. `None` until a runner has answered the request.
     #[n(4)]
     pub result: Option<CheckResult>,
-    /// The gate that has sent it for a landing request, and that request.
+    /// If a git gate has asked for the check for an entry of the landing queue: that gate, and the landing request.
     #[n(5)]
     pub queued: Option<(SubjectId, RequestedV1)>,
-    /// The mission that the commit is for, if the check lists hosts. The result can come after the end of its run.
+    /// The mission that the commit is for, if the check lists hosts. The job stores the mission because the result can
+    /// arrive after the worker's run has ended.
     #[n(6)]
     pub mission: Option<MissionNumber>,
 }
@@ -54,11 +58,12 @@ pub struct CheckResult {
     /// What the runner has signed about the old tests, if the commit weakens them.
     #[n(5)]
     pub weakened: Option<Box<OldTestsV1>>,
-    /// What a landing with this result says about the check. Not encoded if empty, as it is below feature level 11.
+    /// The notes about the check that the intent of a landing gets if it uses this result. Not encoded if empty. It is
+    /// always empty below feature level 11.
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub notes: Vec<LandingNote>,
-    /// Whether the check has failed, and has a try left. Not encoded if not.
+    /// Whether the check has failed, and has a try left. Not encoded if false.
     #[n(7)]
     #[cbor(skip_if = "is_false")]
     pub has_try_left: bool,
@@ -72,16 +77,18 @@ fn is_false(it: &bool) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct TriedTree {
-    /// Digest of the check's definition and of the tree. For a warning, it also covers the base.
+    /// Digest of the check's definition and of the tree. In the record that holds a warning, the digest also covers the
+    /// base.
     #[n(0)]
     pub key: Digest,
     /// How many tries have failed.
     #[n(1)]
     pub failures: u64,
-    /// The logs of the first of these tries.
+    /// Digests of the logs of the first few failed tries.
     #[n(2)]
     pub failed_logs: Vec<Digest>,
-    /// The digest of the sentences with which a pass has first weakened the tests, and the log of that pass.
+    /// Set by the first try that has passed with a warning that the tests are weakened: the digest of the warning's
+    /// sentences, and the digest of that try's log.
     #[n(3)]
     pub warned: Option<(Digest, Digest)>,
 }

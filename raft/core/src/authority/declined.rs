@@ -1,5 +1,10 @@
 //! What the state keeps about refused work: the latest refusals in full, and the ids of older ones in a Bloom filter.
 //! [`crate::declined`] has their rules.
+//!
+//! Work is *refused* if a person has declined its landing or removed it from the queue, or if a stop has undone it. The
+//! journal compares each new landing with this memory, and persons decide a landing that matches. The *ids* of a
+//! landing are the git object ids of its commits and trees. The filter cannot hold changed lines, so a refusal that
+//! moves into the filter loses its lines.
 
 mod lines;
 
@@ -25,16 +30,18 @@ const FILTER_BYTES: usize = 32 * 1_024;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Declined {
-    /// The latest ones, the oldest first.
+    /// The latest refused landings, the oldest first.
     #[n(0)]
     recent: Vec<DeclinedLanding>,
-    /// A Bloom filter with the commits and trees of all others. Empty until it gets the first one.
+    /// A Bloom filter with the commits and trees of all older refused landings. Empty until the first landing moves
+    /// here.
     #[n(1)]
     filter: Bytes,
     /// The repositories of all declined landings.
     #[n(2)]
     pub(crate) repositories: BTreeSet<Name>,
-    /// The repositories whose oldest refusals have lost their lines, until persons accept that. Not encoded if empty.
+    /// The repositories whose oldest refusals have lost their lines. A repository stays here until persons accept that
+    /// loss, by approving a landing in it. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub(crate) forgotten: BTreeSet<Name>,
@@ -50,7 +57,7 @@ pub(crate) struct DeclinedLanding {
     pub(crate) objects: Vec<Bytes>,
     #[n(2)]
     pub(crate) decliner: DeclinerV1,
-    /// Whether it was removed or undone. `None` for a decline.
+    /// Says if a person has removed the landing from the queue, or a stop has undone it. `None` for a decline.
     #[n(3)]
     pub(crate) cause: Option<DeclineRelation>,
     /// The changed lines. `None` if they are unknown, as they are below feature level 11.
@@ -59,7 +66,8 @@ pub(crate) struct DeclinedLanding {
 }
 
 impl DeclinedLanding {
-    /// What a landing shares with this one.
+    /// Returns how a new landing matches this refused one, or `None` if it does not match. If this landing was removed
+    /// or undone, the result names that cause in place of the kind of match.
     fn relation_to(
         &self,
         commit: &Bytes,
@@ -82,7 +90,7 @@ impl DeclinedLanding {
     }
 }
 
-/// The bits of the filter that represent a commit or tree: the index of a byte, and a mask.
+/// The ten bits of the filter that represent a commit or tree. Each bit is given as the index of a byte, and a mask.
 fn bits(repository: &Name, object: &Bytes) -> [(usize, u8); 10] {
     let Digest(hash) = candidate_digest(repository, object);
     std::array::from_fn(|n| {
@@ -98,10 +106,11 @@ impl Declined {
 
     /// The candidate digests of the latest refused commits in a repository. Its git gate keeps these commits.
     pub fn candidates<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = Digest> + 'a {
-        let own = self.recent.iter().filter(move |it| it.repository == *repository);
-        own.filter_map(move |it| Some(candidate_digest(repository, it.objects.first()?)))
+        let in_repository = self.recent.iter().filter(move |it| it.repository == *repository);
+        in_repository.filter_map(move |it| Some(candidate_digest(repository, it.objects.first()?)))
     }
 
+    /// Remembers a refused landing. If the memory is then too full, moves the oldest landings into the filter.
     pub(crate) fn insert(&mut self, landing: DeclinedLanding) {
         self.repositories.insert(landing.repository.clone());
         self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);
@@ -109,7 +118,8 @@ impl Declined {
         if !self.is_fuller_than(RECENT_MAX, LINES_MAX) {
             return;
         }
-        // Persons must accept each loss of lines. So a quarter goes at once, and they are rarely asked.
+        // Persons must accept each loss of lines. So once lines must be dropped, free a quarter of the memory in one
+        // step. Then persons are rarely asked.
         let has_lost_lines = self.forget_oldest() || self.is_fuller_than(RECENT_MAX, LINES_MAX);
         while has_lost_lines && self.is_fuller_than(RECENT_MAX * 3 / 4, LINES_MAX * 3 / 4) {
             self.forget_oldest();
@@ -134,7 +144,8 @@ impl Declined {
         oldest.lines.is_some()
     }
 
-    /// The latest decline of one of these objects.
+    /// Returns a match with the given `relation` if one of these objects belongs to refused work. The match names who
+    /// refused it last, unless only the filter remembers the object.
     fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDeclineV1> {
         let recent = self
             .recent
@@ -146,7 +157,9 @@ impl Declined {
             .then(|| EarlierDeclineV1 { relation, decliner_optional: recent.map(|it| it.decliner.clone()) })
     }
 
-    /// The decline of a commit or tree that a landing brings, or may bring.
+    /// Compares a landing with refused work by ids only: first its commit, then its tree, then its ancestors. Returns
+    /// the first match. In a repository with refused work, a landing that does not list its ancestors might contain
+    /// that work, so it matches with the relation `Unknown`.
     pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
@@ -166,7 +179,8 @@ impl Declined {
             .filter(|_| !Bug::DeclinedWorkLands.planted())
     }
 
-    /// The refused intents whose lines a landing takes back.
+    /// Returns the refused intents that a landing with these changed `lines` reverts. A landing reverts an intent if
+    /// the inverse of the landing's change repeats that intent's change.
     pub(crate) fn taken_back_by(&self, mut lines: ChangedLinesV1) -> Vec<IntentDigest> {
         lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
         let inverse = LineIndex::of(&lines);
@@ -175,7 +189,9 @@ impl Declined {
         matching.map(|it| it.decliner.intent_digest).collect()
     }
 
-    /// Like [`Declined::of_landing`], by the rules of feature level 11: lines count too, and the latest refusal wins.
+    /// Like [`Declined::of_landing`], by the rules of feature level 11: changed lines are compared too, and the result
+    /// is the latest refusal that matches. A landing also matches if it cannot be compared, because it does not list
+    /// its commits or lines, or because the memory has dropped lines.
     pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let mut refusals = self.recent.iter().rev().filter(|it| it.repository == *repository);
@@ -184,14 +200,14 @@ impl Declined {
             let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
             Some(EarlierDeclineV1 { relation, decliner_optional: Some(it.decliner.clone()) })
         });
-        let unnamed = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
+        let without_decliner = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
         // A new ref has no old commit, so it has no changed lines.
         let lacks_lines = lines.is_none() && !land.old.0.is_empty();
         match latest.or_else(|| self.of_landing(land, contents)) {
-            Some(it) if it.relation == DeclineRelation::Unknown => unnamed(DeclineRelation::Unlisted),
+            Some(it) if it.relation == DeclineRelation::Unknown => without_decliner(DeclineRelation::Unlisted),
             Some(it) => Some(it),
-            None if self.forgotten.contains(repository) => unnamed(DeclineRelation::Forgotten),
-            None if lacks_lines => unnamed(DeclineRelation::Unlisted),
+            None if self.forgotten.contains(repository) => without_decliner(DeclineRelation::Forgotten),
+            None if lacks_lines => without_decliner(DeclineRelation::Unlisted),
             None => None,
         }
     }

@@ -1,4 +1,6 @@
-//! What a mission has landed, and on which commits the commands of its steps have passed.
+//! The *delivery* of a mission: what it has landed, and on which commits the commands of its steps have passed. With
+//! this record, an agent cannot prove a step on one commit and deliver another commit. The delivery also remembers at
+//! which steps a person has declined a landing.
 
 use std::collections::BTreeMap;
 
@@ -16,20 +18,20 @@ pub struct Delivery {
     /// The commit of the last landing in each repository.
     #[n(0)]
     pub landed: BTreeMap<Name, Bytes>,
-    /// Where the command of a step has passed last, by the index of the step.
+    /// The commit on which each step's command has last passed, by the index of the step.
     #[n(1)]
     pub passed: BTreeMap<u64, PassedStep>,
     /// Number of the last event that has voided a proof. 0 if there is none.
     #[n(2)]
     pub voided_at: u64,
-    /// The last decline of a landing at each step or in its branches, by the index of the step. `None` is the time after
-    /// the last step. Not encoded if empty.
+    /// The last decline of a landing at each step or in its branches, by the index of the step. The key `None` is for a
+    /// decline after the last step. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub declined: BTreeMap<Option<u64>, DeclinerV1>,
 }
 
-/// Where the command of a step has passed.
+/// The commit on which the command of a step has passed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PassedStep {
@@ -46,7 +48,8 @@ impl Delivery {
         *self == Delivery::default()
     }
 
-    /// The part of a receipt's reference that changes with each landing and each voided proof. Empty before the first.
+    /// Returns the delivery's part of the reference that a runner's receipt must contain. This part changes with each
+    /// landing and each voided proof, so older receipts stop counting. It is empty until one of these has happened.
     pub(crate) fn reference(&self) -> Vec<u8> {
         if self.landed.is_empty() && self.voided_at == 0 {
             Vec::new()
@@ -57,7 +60,7 @@ impl Delivery {
 }
 
 impl Mission {
-    /// The decline because of which persons decide every landing of the current step.
+    /// The last decline of a landing at the current step. If there is one, persons decide every landing of that step.
     pub fn decline_at_step(&self) -> Option<&DeclinerV1> {
         self.delivery.declined.get(&self.current_step().map(|it| it as u64))
     }
@@ -68,18 +71,21 @@ impl Mission {
         self.delivery.declined.insert(step, decliner);
     }
 
-    /// Whether a step is still to land something.
+    /// Whether some step needs a landing as its proof, and is not proven yet.
     pub fn has_open_landing_step(&self) -> bool {
         let mut steps = self.scope.steps.iter().zip(&self.proofs);
         steps.any(|(step, proof)| step.method == ProofMethod::Landing && proof.is_none())
     }
 
-    /// The first proven step whose command has passed on another commit than the landed one, and that landed candidate.
+    /// Finds the first step that must be repeated: it is proven, but its command has passed on another commit than the
+    /// one that has landed. Returns the step's index, and the candidate digest of the landed commit. No step is stale
+    /// while the mission is closing, or still has a landing to make.
     pub(crate) fn stale_step(&self) -> Option<(u64, Digest)> {
         if self.closing.is_some() || self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
             return None;
         }
         self.delivery.passed.iter().find_map(|(step, it)| {
+            // Skip a step that has no proof.
             self.proofs.get(usize::try_from(*step).ok()?)?.as_ref()?;
             let landed = candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
             (landed != it.candidate).then_some((*step, landed))

@@ -1,4 +1,9 @@
-//! What the state keeps as evidence: measurements, sealed verdicts and release candidates.
+//! What the state keeps for the evidence rule, which says what agents must show to act alone, and what releases must
+//! pass.
+//!
+//! A *measurement* counts the track record of a *cohort*: one subject's cases for certain actions and resources. Two
+//! runners must agree on it. A *sealed verdict* is a reviewer's verdict of which the journal has only a hash so far. A
+//! *candidate* is the built files of a release, and its *gates* are the named tests of those files.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +28,8 @@ pub struct Evidence {
     /// The latest candidate of each release.
     #[n(2)]
     pub candidates: BTreeMap<Name, Candidate>,
-    /// The latest stop whose executors have undone all that it ordered. Below feature level 11 it is kept only while the
-    /// kernel requires the rule.
+    /// The latest stop whose rollbacks have all been carried out, which shows that a drill has succeeded. Below feature
+    /// level 11 it is kept only while the kernel requires an evidence rule.
     #[n(3)]
     pub drill: Option<LatchNumber>,
     /// The builds whose missions have not opened, by the digest of their order. Not encoded if empty.
@@ -52,12 +57,12 @@ pub struct ReleaseBuild {
     /// The runners that have signed this manifest.
     #[n(4)]
     pub builders: Vec<SubjectId>,
-    /// The runner that has failed, its reason, and the digest of its log. That is final.
+    /// The runner whose build has failed, its reason, and the digest of its log. A failure ends the build for good.
     #[n(5)]
     pub failure: Option<(SubjectId, Text, Digest)>,
 }
 
-/// The last request for a cohort, and the answers.
+/// The last request to measure a cohort, and the runners' answers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Measuring {
@@ -97,7 +102,8 @@ pub struct Candidate {
     /// The promotions that have taken effect, and that no stop has ordered to be undone.
     #[n(4)]
     pub promoted: BTreeMap<ReleaseChannel, IntentDigest>,
-    /// Whether a stop has undone a landing that may have brought its commit. That is final. Not encoded if false.
+    /// Whether a stop has undone a landing that may have added the candidate's commit to the branch. This is never
+    /// reset. Not encoded if false.
     #[n(5)]
     #[cbor(skip_if = "is_false")]
     pub is_undone: bool,
@@ -105,7 +111,8 @@ pub struct Candidate {
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub builders: Vec<SubjectId>,
-    /// Whether one of its signers has lost trust after the release. Not encoded if false.
+    /// Whether a runner, builder or reviewer that has signed for the candidate has lost trust after the release. Not
+    /// encoded if false.
     #[n(7)]
     #[cbor(skip_if = "is_false")]
     pub is_distrusted: bool,
@@ -129,7 +136,7 @@ impl Measuring {
 }
 
 impl ReleaseBuild {
-    /// The candidate, once enough runners have built it.
+    /// The manifest of the built files, once enough runners have signed it.
     pub fn built(&self) -> Option<&ManifestV1> {
         self.manifest.as_ref().filter(|it| self.builders.len() as u64 >= it.terms.builders())
     }
@@ -155,7 +162,7 @@ impl Candidate {
         }
     }
 
-    /// Whether both channels have got the candidate.
+    /// Whether the candidate has been promoted to both channels, canary and stable.
     pub fn is_released(&self) -> bool {
         self.promoted.len() == ReleaseChannel::ALL.len()
     }
@@ -174,12 +181,12 @@ impl Authority {
         self.governance.as_ref()?.evidence_rule()
     }
 
-    /// The candidate of a mission, unless a later one has replaced it.
+    /// The candidate of a mission, unless a later candidate of the same release has replaced it.
     pub fn candidate(&self, mission: MissionNumber) -> Option<&Candidate> {
         self.evidence.candidates.values().find(|it| it.mission == mission)
     }
 
-    /// The candidate of the mission that has the slot.
+    /// The candidate of the mission that has the slot, unless that mission is closing.
     pub fn open_candidate(&self) -> Option<&Candidate> {
         let is_working = |number: &MissionNumber| self.mission(*number).is_some_and(|it| it.closing.is_none());
         self.candidate(self.mission_in_slot().filter(is_working)?)

@@ -1,4 +1,5 @@
-//! The parties and the rules in force.
+//! The part of the state that says who takes part, and under which rules: kernel, constitution, roster, subjects, keys
+//! and grants. The genesis creates it.
 
 use std::collections::BTreeMap;
 
@@ -24,13 +25,14 @@ pub struct Governance {
     /// The organism epoch. A restore, a recovery and an act of the root raise it.
     #[n(1)]
     pub organism_epoch: u64,
-    /// The history. A restore and a recovery raise it.
+    /// The number of the journal's current history. A restore and a recovery raise it.
     #[n(2)]
     pub history: u64,
     /// Production or development.
     #[n(3)]
     pub kind: OrganismKind,
-    /// The kernel in force: floors and pinned parties that only the offline root key can change.
+    /// The kernel in force: the minimum requirements (floors) and pinned parties that only the offline root key can
+    /// change.
     #[n(4)]
     pub kernel: SafetyKernelV1,
     /// The constitution in force: the rules that persons or the quorum can amend.
@@ -39,7 +41,7 @@ pub struct Governance {
     /// The roster in force: nodes, verifiers, sentinel and actuator with their keys.
     #[n(6)]
     pub roster: RosterV1,
-    /// The protected epoch record. It alone says which mode is active.
+    /// The record of the current autonomy epoch. It alone says which mode is active.
     #[n(7)]
     pub epoch: AutonomyEpochV1,
     /// Grants and how often each was used.
@@ -104,7 +106,7 @@ pub struct Grant {
     /// grant with a daily budget.
     #[n(2)]
     pub today_optional: Option<(u64, u64)>,
-    /// Its allowance after it has risen under an evidence rule.
+    /// The grant's trial period, if its tier has been raised under an evidence rule.
     #[n(3)]
     pub canary_optional: Option<Canary>,
 }
@@ -122,7 +124,7 @@ impl Grant {
         self.budget_left(now).min(allowance)
     }
 
-    /// The same without the canary.
+    /// How many more actions the budgets allow at state time `now`, without the limit of the canary.
     pub(crate) fn budget_left(&self, now: u64) -> u64 {
         self.grant.left(self.committed, self.committed_today(now))
     }
@@ -144,7 +146,7 @@ pub struct QuorumKey {
 }
 
 impl Governance {
-    /// What the next act of the root must follow.
+    /// The current values that the next act of the root must match or continue.
     pub fn root_in_force(&self) -> RootInForce {
         RootInForce {
             scope: self.scope(),
@@ -155,7 +157,7 @@ impl Governance {
         }
     }
 
-    /// The scope that a signed record needs now.
+    /// The organism and epoch for which a record must be signed now.
     pub fn scope(&self) -> Scope {
         Scope { organism_id: self.organism_id, organism_epoch: self.organism_epoch }
     }
@@ -175,8 +177,8 @@ impl Governance {
         self.subjects.values().find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
     }
 
-    /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on a revoked gate
-    /// may, because only it knows how its effects and rollbacks ended.
+    /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on, even a revoked gate
+    /// may report, because only that gate knows how its effects and rollbacks ended.
     pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
         let mut subjects = self.subjects.values();
         let holder = subjects.find(|it| it.public_key == *key)?;
@@ -184,7 +186,7 @@ impl Governance {
         may_report.then_some(holder)
     }
 
-    /// Whether an intent expects the versions of the blocks in force.
+    /// Whether the boundary and contract versions that an intent expects are the current versions of the blocks.
     pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
         let expected = (intent.expected_boundary_version, intent.expected_contract_version);
         expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()

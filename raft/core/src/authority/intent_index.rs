@@ -3,7 +3,10 @@
 //! A finished intent stays in the state for [`COMPENSATION_WINDOW_MS`], because a stop may still
 //! undo its effect. So there can be many thousands of finished intents, and few unfinished ones.
 //!
-//! The index follows from the intents and their transactions. It is therefore neither encoded,
+//! An intent is *finished* once its effect has a known outcome. It is *open* until it is committed, so every open
+//! intent is also unfinished.
+//!
+//! The index is derived from the intents and their transactions. It is therefore neither encoded,
 //! compared nor copied. A decoded or copied state has no index, and `evolve` builds one before the
 //! next event.
 
@@ -33,14 +36,15 @@ pub(crate) struct IntentIndex {
     finished: BTreeSet<(u64, IntentDigest)>,
 }
 
-/// A copy has no index. Its owner may exchange the intents before it applies an event.
+/// A copy has no index. Its owner may replace the intents before it applies an event, which would make a copied index
+/// wrong.
 impl Clone for IntentIndex {
     fn clone(&self) -> IntentIndex {
         IntentIndex::default()
     }
 }
 
-/// The index contains nothing that the rest of the state does not.
+/// All indexes are equal, because an index contains nothing that the rest of the state does not.
 impl PartialEq for IntentIndex {
     fn eq(&self, _: &IntentIndex) -> bool {
         true
@@ -59,12 +63,14 @@ impl IntentIndex {
         (self.covered == intents.len()).then_some(&self.unfinished)
     }
 
-    /// Number of open intents that the subject has proposed. `None` if the index is outdated.
+    /// Number of open intents that the subject has proposed. `None` if the index is outdated. `intents` is the number
+    /// of intents in the state.
     pub(crate) fn open_of(&self, intents: usize, subject: &SubjectId) -> Option<usize> {
         let count = self.open_by_proposer.get(subject);
         (self.covered == intents).then(|| count.copied().unwrap_or_default())
     }
 
+    /// Records an intent as open, with its proposer. With `None`, records that the intent is not open.
     fn set_open(&mut self, digest: &IntentDigest, proposer: Option<SubjectId>) {
         if let Some(before) = self.open.remove(digest)
             && let Entry::Occupied(mut count) = self.open_by_proposer.entry(before)

@@ -1,4 +1,11 @@
-//! What the state keeps about live missions. [`crate::mission`] has their rules.
+//! What the state keeps about missions that have not ended (*live* missions). [`crate::mission`] has their rules.
+//!
+//! Only the mission that has the *slot* works, and it *opens* when it gets the slot. Its *scope* is the goal, steps and
+//! limits that persons confirm. Its *head* is the number of its last event. It works on one *position*: a step, or a
+//! *branch*, which is an extra step for something unforeseen. The *contract* of a position says how it is proven.
+//!
+//! The *readiness record* is the agent's statement that the work can begin. The *cleanup* is what must still happen
+//! when a mission ends without success: its reset steps, and the removal of the workers' checkouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,15 +36,16 @@ pub struct Missions {
     /// The one mission that works.
     #[n(3)]
     pub slot: Option<MissionNumber>,
-    /// Of how many ended missions people can read the record. Missions count in the order
-    /// of their ends.
+    /// How many ended missions an operator has exported as records for people to read. Missions are exported in the
+    /// order in which they ended.
     #[n(4)]
     pub recorded: u64,
-    /// How many numbers up to `last` no mission has, because a new history skipped them. Absent in a
+    /// How many of the numbers up to `last` belong to no mission, because a recovery has skipped them. Absent in a
     /// journal that was never recovered.
     #[n(5)]
     pub skipped: Option<u64>,
-    /// The event with the approved carry-forward that the next mission receives when it opens.
+    /// The approved carry-forward (what an earlier mission hands on), which the next mission receives when it opens.
+    /// Given as the mission and the number of the event that contains it.
     #[n(6)]
     pub carried: Option<(MissionNumber, u64)>,
 }
@@ -50,7 +58,7 @@ impl Missions {
         begun.saturating_sub(self.live.len() as u64)
     }
 
-    /// Continues after the number `last` in a new history.
+    /// After a recovery, skips the mission numbers up to `last`, so that the next mission gets the number after it.
     pub(crate) fn skip_to(&mut self, last: MissionNumber) {
         let skipped = last.0.saturating_sub(self.last.0);
         self.skipped = Some(self.skipped.unwrap_or(0).saturating_add(skipped));
@@ -80,8 +88,8 @@ pub struct Mission {
     /// Digest of the proof of each step.
     #[n(5)]
     pub proofs: Vec<Option<Digest>>,
-    /// The current step, then the branches that are open one inside the other. The last one is the
-    /// current position. Before the mission opens, only a readiness step can be here.
+    /// A stack of positions: the current step, and then each branch that has interrupted the position before it. The
+    /// last entry is the current position. Before the mission opens, only a readiness step can be here.
     #[n(6)]
     pub path: Vec<Position>,
     /// Open branches by number.
@@ -105,7 +113,8 @@ pub struct Mission {
     /// Who proposed the mission.
     #[n(13)]
     pub proposer: SubjectId,
-    /// What it has landed, and what has passed. Not encoded if empty, as it is below the feature level of checks.
+    /// What it has landed, and what has passed. Not encoded if empty. It is always empty below the feature level that
+    /// introduces checks.
     #[n(14)]
     #[cbor(skip_if = "Delivery::is_empty")]
     pub delivery: Delivery,
@@ -113,15 +122,16 @@ pub struct Mission {
     #[n(15)]
     #[cbor(skip_if = "Work::is_empty")]
     pub work: Work,
-    /// The runners and persons on whose word the mission would advance next. Not encoded if empty, as it is below
-    /// feature level 10.
+    /// The runners and persons who have signed proofs on which the mission has not acted yet. A stop that names one of
+    /// them voids those proofs. Not encoded if empty. It is always empty below feature level 10.
     #[n(16)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub provers: BTreeSet<SubjectId>,
-    /// Its end, if only the cleanup remains.
+    /// How the mission ends. Present once its work has ended and only the cleanup remains.
     #[n(17)]
     pub closing: Option<Closing>,
-    /// The last event that has changed a person's question, if that is not the head. Absent below feature level 10.
+    /// Number of the last event that has changed what persons are asked. `None` if that event is the head, and below
+    /// feature level 10.
     #[n(18)]
     pub asked_at: Option<u64>,
     /// Digest of the statement that nothing will be reset, which each confirmation signs. Absent if the brief has a reset
@@ -149,7 +159,7 @@ pub struct Readiness {
     /// Digest of the record.
     #[n(0)]
     pub digest: Digest,
-    /// State time until which it holds.
+    /// State time until which the record is valid.
     #[n(1)]
     pub expires_at: u64,
 }
@@ -164,7 +174,8 @@ pub struct Position {
     /// Number of the attempt. The first one is 1.
     #[n(1)]
     pub attempt: u64,
-    /// Digest of the mission's heads when a branch interrupted the work here.
+    /// Digest of the heads of the refs on which the mission lands, taken when a branch interrupted the work here. If a
+    /// ref has moved when the work returns, the position may have to begin a new attempt.
     #[n(2)]
     pub heads: Option<Digest>,
     /// What the agent claimed last.
@@ -188,7 +199,7 @@ pub struct Claim {
     /// The agent.
     #[n(0)]
     pub by: SubjectId,
-    /// What the verifier will find.
+    /// What the agent says the runner will find: the digest of the candidate, or of the content that is read back.
     #[n(1)]
     pub value: Digest,
 }
@@ -198,15 +209,15 @@ impl Position {
         Position { branch, attempt, heads: None, claim: None, landing: None, proof: None, failure: None }
     }
 
-    /// Begins the next attempt, also while a branch interrupts the position.
+    /// Begins the next attempt. Keeps `heads`, because a branch may be interrupting the position.
     pub(crate) fn restart(&mut self) {
         *self = Position { heads: self.heads, ..Position::new(self.branch, self.attempt + 1) };
     }
 }
 
 impl Mission {
-    /// Index of the current step: the first one without proof. `None` if all are proven. A closing mission has only its
-    /// reset steps.
+    /// Index of the current step: the first one without proof. `None` if all are proven. In a closing mission, only
+    /// the reset steps count.
     pub fn current_step(&self) -> Option<usize> {
         match self.closing {
             Some(_) => self.open_reset_steps().next(),
@@ -219,7 +230,8 @@ impl Mission {
         steps.filter(|(_, (step, proof))| step.phase == StepPhase::Reset && proof.is_none()).map(|(index, _)| index)
     }
 
-    /// What an end without success would wait for. `None` if nothing remains, or if the mission has never opened.
+    /// The cleanup that would remain if the mission ended without success now. `None` if nothing remains, or if the
+    /// mission has never opened.
     pub fn open_cleanup(&self) -> Option<CleanupV1> {
         let has_opened = !self.path.is_empty() && !self.lacks_readiness();
         let steps = Vec::from_iter(self.open_reset_steps().map(|it| it as u64));
@@ -227,17 +239,18 @@ impl Mission {
         (has_opened && steps.len() + workers.len() > 0).then_some(CleanupV1 { steps, workers })
     }
 
-    /// The oldest head that a person's answer may name. Each answer moves it, so no answer counts twice.
+    /// The oldest head that a person's answer may name. Each recorded answer raises this head, so no answer can be
+    /// replayed.
     pub fn question_head(&self) -> u64 {
         self.asked_at.unwrap_or(self.head)
     }
 
-    /// The candidate, if the mission is a release.
+    /// The manifest of the release candidate, if the mission is a release.
     pub fn manifest(&self) -> Option<&ManifestV1> {
         self.scope.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
     }
 
-    /// Whether the next step to prove is about readiness. The mission cannot be confirmed before.
+    /// Whether the next step to prove is about readiness. Persons cannot confirm the mission until that step is proven.
     pub fn lacks_readiness(&self) -> bool {
         let step = self.current_step().and_then(|it| self.scope.steps.get(it));
         step.is_some_and(|it| it.phase == StepPhase::Readiness)
@@ -252,13 +265,15 @@ impl Mission {
     /// Digest of what a person is asked before this decision. `None` if there is no such question.
     pub fn question(&self, decision: &MissionDecision) -> Option<Digest> {
         let scope = self.scope.scope_digest;
-        let (subject, detail) = match decision {
+        let (topic, detail) = match decision {
+            // While the mission has a current position, a decline is about that position, and not about the scope.
             MissionDecision::Decline if !self.path.is_empty() => self.judged()?,
             MissionDecision::Confirm | MissionDecision::Decline => {
-                // The agent may be another one than in the brief. The proofs are about readiness.
+                // Include the agent, because it may differ from the agent in the brief. Before the confirmation, the
+                // only proofs are those of the readiness steps.
                 let readiness = self.readiness.as_ref()?.digest;
                 let detail = (readiness, self.agent.clone(), self.proofs.clone()).to_canonical();
-                // The statement covers the scope.
+                // The digest `no_reset` also covers the scope, so it can take the place of the scope's digest.
                 (self.no_reset.unwrap_or(scope), Digest::of(&detail))
             }
             MissionDecision::WaiveReadiness => (scope, Digest::of(&self.awaited_workers().to_canonical())),
@@ -266,7 +281,7 @@ impl Mission {
             MissionDecision::Approve | MissionDecision::Unblock(_) => self.judged()?,
             MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => (scope, Digest::ZERO),
         };
-        Some(Digest::of_parts(&[b"redlatch/v1/mission-question\0", subject.as_bytes(), detail.as_bytes()]))
+        Some(Digest::of_parts(&[b"redlatch/v1/mission-question\0", topic.as_bytes(), detail.as_bytes()]))
     }
 
     /// What a gate receipt must refer to, so that it proves the current contract: this attempt,

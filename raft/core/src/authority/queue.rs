@@ -1,4 +1,7 @@
 //! What the state keeps about open landing requests. [`crate::queue`] has their rules.
+//!
+//! For each request, the git gate makes a *build*: the commit that would land, on top of the branch or of the previous
+//! request's build. A *review* is an intent that is never decided, and only collects persons' answers about the change.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
@@ -20,19 +23,19 @@ pub struct Entry {
     /// The request.
     #[n(2)]
     pub request: LandingRequestV1,
-    /// Its state time.
+    /// The state time of the request.
     #[n(3)]
     pub requested_at: u64,
     /// The last build.
     #[n(4)]
     pub built: Option<Built>,
-    /// The one intent that can commit.
+    /// The current intent to land the build. It is the only intent of this request that can be committed.
     #[n(5)]
     pub intent: Option<IntentDigest>,
     /// The review that persons answer.
     #[n(6)]
     pub review: Option<ReviewedV1>,
-    /// The review before that one.
+    /// The previous review, which has ended.
     #[n(7)]
     pub earlier_review: Option<ReviewedV1>,
     /// How many intents the request has had.
@@ -41,7 +44,7 @@ pub struct Entry {
     /// The key that has signed the request.
     #[n(9)]
     pub key: PublicKey,
-    /// How often it has begun again after a failed push.
+    /// How often the request has started again after a failed push.
     #[n(10)]
     pub push_retries: u32,
     /// What the relay has seen on the forge.
@@ -56,28 +59,32 @@ pub struct Built {
     /// What the gate has reported.
     #[n(0)]
     pub build: BuildV1,
-    /// Whether the commit below had not landed.
+    /// Whether the gate has built on top of an earlier request's commit, which had not landed yet.
     #[n(1)]
     pub is_ahead: bool,
-    /// A later epoch voids the build, because a rollback or other defining paths may have come between.
+    /// The autonomy epoch of the build. A later epoch voids the build, because in the meantime a rollback may have
+    /// happened, or the defining paths of the checks may have changed.
     #[n(2)]
     pub epoch: AutonomyEpoch,
 }
 
-/// What the state keeps about an open request from feature level 11 on. [`Entry`] is released, so it cannot grow.
+/// What the state keeps about an open request from feature level 11 on. These fields are not in [`Entry`], because that
+/// type is part of a released interface, and cannot get new fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RequestFacts {
-    /// Its own commits and lines, or the newest of very many commits. `None` until the gate has listed them.
+    /// The request's own commits and changed lines. If there are very many commits, only the newest are listed. `None`
+    /// until the gate has listed them.
     #[n(0)]
     pub own: Option<ContentsV1>,
     /// The request on whose commits it builds.
     #[n(1)]
     pub parent: Option<ParentV1>,
-    /// Its review and the epoch in which that holds, if the review has survived a change of the organism.
+    /// If the request's review has survived a change of the organism: that review, and the new epoch in which it is
+    /// valid.
     #[n(2)]
     pub kept_review: Option<(IntentDigest, AutonomyEpoch)>,
-    /// The verifiers' size limit that it exceeds. Persons then decide it.
+    /// The verifiers' size limit that the change exceeds, if any. Persons then decide the request.
     #[n(3)]
     pub too_large: Option<Text>,
 }
@@ -101,7 +108,8 @@ pub struct Rewritten {
 }
 
 impl Entry {
-    /// The request as checks and intents name it, unless it has a parent.
+    /// The request in the form in which check jobs and intents contain it. This form is only right for a request
+    /// without a parent, because a parent changes the base.
     pub fn requested(&self) -> RequestedV1 {
         RequestedV1 {
             request_id: self.id,
@@ -120,7 +128,7 @@ impl Entry {
         self.request.pull_request_optional.clone().or(self.on_forge.opened_optional.map(opened))
     }
 
-    /// The landing of the last build, if that has made a commit.
+    /// The landing of the last build's commit. `None` if there is no build, or if it has produced no commit.
     pub fn landing(&self) -> Option<LandPayload> {
         let BuildV1 { onto, result: BuildResult::Commit(commit, ..) } = &self.built.as_ref()?.build else {
             return None;
@@ -128,7 +136,7 @@ impl Entry {
         Some(LandPayload { resource: self.request.land.resource.clone(), old: onto.clone(), new: commit.clone() })
     }
 
-    /// What the last build brings, if that has made a commit.
+    /// The git objects that the last build would add to the branch. `None` if there is no build with a commit.
     pub(crate) fn contents(&self) -> Option<&ContentsV1> {
         match &self.built.as_ref()?.build.result {
             BuildResult::Commit(_, contents, _) => Some(contents),
@@ -136,7 +144,7 @@ impl Entry {
         }
     }
 
-    /// The intent that can commit, and then the review.
+    /// The request's current intents: first the intent that can be committed, and then the review.
     pub fn intents(&self) -> impl Iterator<Item = IntentDigest> + use<> {
         self.intent.into_iter().chain(self.review.as_ref().map(|it| it.intent_digest))
     }

@@ -1,4 +1,11 @@
-//! What the state keeps about the runs, panels and deadlines of a mission.
+//! What the state keeps about the runs, panels and deadlines of a mission, for steps that services carry out.
+//!
+//! A *position* is a step or a branch of the mission. Its *terms* name the workers and reviewers, or the panel, that
+//! work on it. The journal *dispatches* a *run*, which is one attempt of a worker at the position's landing. A
+//! *service* is a worker, a reviewer or a member of a panel, and its *program*, such as a coding agent, does the actual
+//! work.
+//!
+//! If the work cannot go on (it *stalls*), the journal *calls a founder*: it opens a branch that a person must answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,30 +25,32 @@ pub struct Work {
     /// The last run. It may have ended.
     #[n(0)]
     pub run: Option<Run>,
-    /// The progress at each position with terms that the work has reached and not left.
+    /// The progress at each position that has terms, from when the work reaches the position until the work leaves it.
     #[n(1)]
     pub progress: BTreeMap<PositionId, Progress>,
-    /// The worker of each started run that is not cleaned yet, by execution id.
+    /// The worker of each started run whose checkout is not reported as removed yet, by the id of the run.
     #[n(2)]
     pub uncleaned: BTreeMap<Digest, SubjectId>,
     /// The agent for which the workers act. A RED on it stops them too.
     #[n(3)]
     pub principal: Option<SubjectId>,
-    /// The event with the approved carry-forward of an earlier mission.
+    /// The approved carry-forward (what an earlier mission hands on) that this mission has received. Given as that
+    /// mission and the number of the event that contains it.
     #[n(4)]
     pub received: Option<(MissionNumber, u64)>,
     /// Number of the event that has proposed the last carry-forward, and whether a founder has approved it.
     #[n(5)]
     pub carry_forward: Option<(u64, bool)>,
-    /// The last report of each service about a program that is not settled. Not encoded if empty.
+    /// The last report of each service about a program whose real cost has not been charged yet. Not encoded if empty.
     #[n(6)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub meters: BTreeMap<SubjectId, MeterV1>,
-    /// Tokens and hosts of all programs. Not encoded if empty.
+    /// The tokens and hosts that all programs together have used. Not encoded if empty.
     #[n(7)]
     #[cbor(skip_if = "UsageV1::is_empty")]
     pub usage: UsageV1,
-    /// What the required workers have reported since the confirmation. `None` outside the queue.
+    /// What the required workers have reported since the confirmation. `None` unless the mission waits in the queue for
+    /// the slot.
     #[n(8)]
     pub preparation: Option<Preparation>,
 }
@@ -50,7 +59,8 @@ pub struct Work {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Preparation {
-    /// The id of the workers' duty: the digest of the event that has completed the confirmation.
+    /// The id of the workers' task to prove their readiness: the digest of the event that has completed the
+    /// confirmation.
     #[n(0)]
     pub id: Digest,
     /// The workers for which the mission waits, each with the number of its failed tries.
@@ -91,16 +101,16 @@ pub struct Run {
     /// The terms of its contract.
     #[n(4)]
     pub terms: WorkTermsV1,
-    /// The worker of the dispatch.
+    /// The worker to which the run was dispatched.
     #[n(5)]
     pub worker: SubjectId,
-    /// How far it is.
+    /// The phase that the run has reached.
     #[n(6)]
     pub phase: RunPhase,
     /// State time at which that phase began.
     #[n(7)]
     pub since: u64,
-    /// What the worker has started with.
+    /// The task and context with which the worker has started.
     #[n(8)]
     pub packet: Option<PacketV1>,
     /// The delivered commit.
@@ -118,7 +128,7 @@ pub struct Progress {
     /// State time from which the deadline counts.
     #[n(0)]
     pub since: Option<u64>,
-    /// Runs since a founder was last called.
+    /// Number of runs since a founder was last called.
     #[n(1)]
     pub runs: u64,
     /// The worker of the next run.
@@ -142,7 +152,8 @@ pub struct Progress {
     /// The amount that a program needed when the budget ran out.
     #[n(8)]
     pub needed: Option<u64>,
-    /// Tries of each service without a verdict, about the open run, panel or release. Not encoded if empty.
+    /// How often each service has tried and failed to give its verdict on the open run, panel or release. Not encoded
+    /// if empty.
     #[n(9)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub failed_tries: BTreeMap<SubjectId, u64>,
@@ -161,13 +172,14 @@ pub struct Panel {
     /// State time at which that stage began.
     #[n(2)]
     pub since: u64,
-    /// The seal of each member that has answered.
+    /// The seal (a hash of the answer) of each member that has answered.
     #[n(3)]
     pub seals: BTreeMap<SubjectId, Digest>,
-    /// Number of the event in which each member has shown its answer.
+    /// Number of the event in which each member has revealed its answer.
     #[n(4)]
     pub answers: BTreeMap<SubjectId, u64>,
-    /// The organism epoch of its opening. A lost history may have shown answers, so a recovery opens another panel.
+    /// The organism epoch in which the panel was opened. After a recovery a new panel is opened, because members may
+    /// have revealed their answers in the leaves that were lost.
     #[n(5)]
     pub epoch: u64,
 }
@@ -179,7 +191,7 @@ pub enum PanelStage {
     /// The members seal their answers.
     #[n(1)]
     Sealing,
-    /// The members show them.
+    /// The members reveal their answers.
     #[n(2)]
     Revealing,
     /// The chair decides.
@@ -199,7 +211,7 @@ impl Work {
 }
 
 impl Run {
-    /// The one landing that the run can have. `None` before its result.
+    /// The only landing that the run can lead to. `None` until the worker has delivered its commit.
     pub fn landing(&self) -> Option<LandPayload> {
         Some(LandPayload {
             resource: self.terms.branch.clone(),
@@ -248,12 +260,13 @@ impl Mission {
         self.work.preparation.iter().flat_map(|it| it.awaited.keys().cloned()).collect()
     }
 
-    /// All confirmed workers.
+    /// All workers that the confirmed scope names.
     pub fn workers(&self) -> BTreeSet<&SubjectId> {
         self.confirmed_work().flat_map(|it| &it.workers).collect()
     }
 
-    /// Whether the agent is a worker service, which also claims the later steps and completes the mission.
+    /// Whether a worker has taken over as the mission's agent. That worker then also claims the later steps, and
+    /// completes the mission.
     pub fn is_unattended(&self) -> bool {
         self.work.run.is_some() && self.workers().contains(&self.agent)
     }
@@ -262,15 +275,16 @@ impl Mission {
         self.scope.steps.iter().filter_map(|it| it.terms.work_optional.as_deref())
     }
 
-    /// The packet for the current position.
+    /// Builds the packet for the current position: the task and context that a worker or panel receives. Its sources
+    /// are events, each given as a mission and an event number.
     pub(crate) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<PacketV1> {
         let progress = self.current_progress()?;
-        let own = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
+        let own_events = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
         Some(PacketV1 {
             scope_digest: self.scope.scope_digest,
             contract_digest: self.current_contract()?.digest,
             base,
-            sources: self.work.received.into_iter().chain(own).collect(),
+            sources: self.work.received.into_iter().chain(own_events).collect(),
             block_versions_optional: None,
         })
     }
@@ -295,7 +309,8 @@ impl Mission {
         Some(self.branches.get(&position.branch?)?.kind)
     }
 
-    /// Where the attempt of a run is on the path. `None` if another attempt has replaced it.
+    /// The index in `path` of the position for which a run works. `None` if that position has left the path, or has
+    /// begun another attempt.
     pub(crate) fn depth_of(&self, run: &Run) -> Option<usize> {
         self.path.iter().position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
     }
@@ -305,6 +320,7 @@ impl Mission {
         self.contract_at(position).is_some_and(|it| it.digest == Stall::GiveUp.digest())
     }
 
+    /// Whether the path has a branch that the journal itself has opened, after a stall or an undone landing.
     pub(crate) fn waits_for_founder(&self) -> bool {
         self.path.iter().any(|it| self.kind_at(it).is_some_and(BranchKind::is_by_journal))
     }

@@ -1,4 +1,5 @@
-//! Receives a landing in a git gate's pack, in place of a fetch.
+//! Receives the objects of a landing without a fetch. Before a ballot, a git gate can send a signed *pack*, which holds
+//! the git objects of its candidates, and their evidence files. If the pack cannot be used, the candidates are fetched.
 //!
 //! Git checks the pack at least as strictly as a fetched one, and the evaluators hash each object again. The clone gets
 //! the ref of a candidate only if it has all objects of that candidate.
@@ -17,12 +18,13 @@ use super::super::command::{Git, GitFault};
 use super::super::objects::ObjectId;
 use super::{CANDIDATES, EVIDENCE, LandingRefs, Quarantine, candidate_ref, has_packs};
 
-/// Most evidence files in memory. Each has at most 64 KiB.
+/// Maximum number of evidence files that are kept in memory. Each has at most 64 KiB.
 const FILES_KEPT: usize = 64;
-/// Ballots wait while git checks a pack, and a small pack can contain huge objects. A fetch then brings those.
+/// How long git may take to check a pack. The limit is short, because ballots wait in the meantime, and a small pack
+/// can expand to huge objects. After a timeout, the candidates are fetched instead.
 const INDEX_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The latest evidence files from packs. A ballot fetches an older file again.
+/// The latest evidence files from packs. If a ballot needs a file that has been dropped, it fetches the file.
 #[derive(Default)]
 pub(super) struct ReceivedEvidence(Mutex<VecDeque<(Digest, Vec<u8>)>>);
 
@@ -44,7 +46,7 @@ impl ReceivedEvidence {
 }
 
 impl Quarantine {
-    /// Stores the candidates and the evidence of a pack. Fetches the candidates if the pack does not bring them. The
+    /// Stores the candidates and the evidence of a pack. Fetches the candidates if the pack cannot supply them. The
     /// caller has checked that a gate of this repository has signed the pack.
     pub(in crate::evaluate) async fn receive(&self, pack: &SignedPack) -> Result<(), String> {
         pack.evidence().for_each(|(digest, bytes)| self.received.insert(digest, bytes));
@@ -61,7 +63,9 @@ impl Quarantine {
         Ok(())
     }
 
-    /// Returns whether the clone has the candidates now. Ballots wait meanwhile.
+    /// Adds the pack's objects to the clone, and creates the refs of its candidates. Returns `true` if the clone then
+    /// has all candidates, and `false` if the caller must fetch them. Holds the lock `fetching`, so ballots wait
+    /// meanwhile.
     async fn store_pack(&self, pack: &SignedPack, candidates: &[ObjectId]) -> Result<bool, GitFault> {
         let Some(format) = candidates.first().map(ObjectId::format) else {
             return Ok(true);
@@ -82,7 +86,8 @@ impl Quarantine {
         if missing.is_empty() {
             return Ok(true);
         }
-        // A running fetch fails if its ref appears meanwhile.
+        // Leave the refs to an early fetch that is already getting one of them. That fetch would fail if its ref
+        // appeared in the meantime.
         let is_being_fetched = self.early_fetch.try_lock().is_err() && missing.iter().any(|it| early_refs.contains(it));
         if is_being_fetched || pack.objects().is_empty() || !has_packs(&git) {
             return Ok(false);
@@ -90,7 +95,7 @@ impl Quarantine {
         index(&git, pack).await?;
         let mut objects = self.objects(&git, format)?;
         for candidate in new_candidates {
-            // A pack need not contain the commit that its statement names.
+            // A pack need not contain the commit that its statement names. This call fails if the commit is missing.
             objects.size("commit", candidate).await?;
             create_ref(&git, candidate).map_err(|_| GitFault::Unreadable("refs"))?;
         }
@@ -100,8 +105,8 @@ impl Quarantine {
     }
 }
 
-/// Writes the ref of a candidate as `git update-ref` does, under the same lock. That saves a process before each ballot.
-/// It fails in a clone with reftables, where `refs/heads` is a file.
+/// Writes the ref of a candidate directly, with the same lock file that `git update-ref` uses. That saves starting a
+/// process before each ballot. Fails in a clone that stores its refs in reftables, where `refs/heads` is a file.
 fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
     if git.folder.join("refs/heads").is_file() {
         return Err(io::ErrorKind::Unsupported.into());
@@ -112,7 +117,7 @@ fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
     let mut file = File::create_new(&lock)?;
     let written = file.write_all(format!("{candidate}\n").as_bytes()).and_then(|()| fs::rename(&lock, &path));
     if written.is_err() {
-        // A lock that stays would block the fetch of this ref.
+        // A leftover lock file would block the fetch of this ref.
         let _ = fs::remove_file(&lock);
     }
     written
@@ -120,12 +125,13 @@ fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
 
 /// Adds a pack to a clone. Git refuses it if an object is malformed, or names an object that the clone lacks.
 ///
-/// The digest names the file, and a refused file is deleted. So a node cannot fill the disk by repeating a pack.
+/// The file is named after the digest of the pack, and a refused file is deleted. So a node cannot fill the disk by
+/// repeating a pack.
 async fn index(git: &Git, pack: &SignedPack) -> Result<(), GitFault> {
     let name = format!("objects/pack/pack-{}.pack", pack.statement().objects);
     let path = git.folder.join(&name);
     if path.exists() {
-        // A crash may have come before git's last check, so the file proves nothing.
+        // Do not trust an existing file. A crash may have interrupted git before it had checked that file completely.
         return Err(GitFault::Unreadable("index-pack"));
     }
     let arguments = ["index-pack", "--stdin", "--strict", "--no-rev-index", &name];

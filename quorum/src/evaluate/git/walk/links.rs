@@ -1,11 +1,12 @@
-//! Finds where the symbolic links of a tree lead, without a checkout.
+//! Finds where the symbolic links of a tree lead, without a checkout. The evaluator `git` uses this if the operator
+//! allows links that stay inside the repository.
 //!
 //! ```text
 //!   link ─ target ─▶ path in the tree ─ another link on this path? ─ its target ─▶ … ─▶ inside
 //! ```
 //!
-//! A valid target first goes up (`..`) and then down. This rule also holds for combinations of links: replacing a
-//! folder by such a link cannot lead another link out of the repository.
+//! A valid target first goes up (`..`) and then only down. This rule keeps combinations of links safe too: if a folder
+//! is later replaced by a valid link, no other link can lead out of the repository through it.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +19,14 @@ use crate::evaluate::git::objects::{ObjectId, Objects};
 const TARGET_BYTES_MAX: u64 = 4_096;
 /// Longest chain of links, as on Linux.
 const LINKS_MAX: usize = 40;
-/// Most memory for the folders on the links' paths, in bytes.
+/// Memory limit for the cached folders on the links' paths, in bytes.
 const FOLDERS_BYTES_MAX: u64 = 32 << 20;
 /// Estimated memory of a folder, and of each entry, without the name.
 const FOLDER_BYTES: u64 = 1_024;
 const ENTRY_BYTES: u64 = 100;
 
-/// The path to which each link of a chain leads, or why the chain may leave the repository. The root is the empty path.
+/// Where a link leads. A link can lead to further links, so `Ok` lists the path that is reached after each link of that
+/// chain. The repository's root is the empty path. `Err` says why the chain may leave the repository.
 pub(in crate::evaluate::git) type Target = Result<Vec<String>, String>;
 
 /// Follows each link among `paths`. Older links are checked only if a changed link leads to them.
@@ -51,7 +53,7 @@ struct Tree<'a> {
     bytes: u64,
 }
 
-/// The first special entry on a path.
+/// The first symbolic link or submodule that lies on a path.
 enum FirstLink {
     /// No link. The path ends in this tree.
     Inside,
@@ -64,25 +66,25 @@ enum FirstLink {
 impl Tree<'_> {
     /// Follows the link at `path`, and all further links, to the end.
     async fn follow(&mut self, path: &str) -> Result<Target, GitFault> {
-        // The text replaces invalid bytes, so it could name another link.
+        // In `path`, invalid UTF-8 has been replaced. So the text could name another link than the one that changed.
         if path.contains(char::REPLACEMENT_CHARACTER) {
             return Ok(Err("its path is not UTF-8".to_owned()));
         }
         let mut targets = Vec::new();
         let mut current = path.to_owned();
         for _ in 0..LINKS_MAX {
-            let (at, target, rest) = match self.first_link(&current).await? {
-                FirstLink::Link(at, target, rest) => (at, target, rest),
+            let (entry_path, target, rest) = match self.first_link(&current).await? {
+                FirstLink::Link(entry_path, target, rest) => (entry_path, target, rest),
                 FirstLink::Inside => return Ok(Ok(targets)),
-                FirstLink::Gitlink(at) => {
-                    return Ok(Err(format!("{at} is a commit of another repository")));
+                FirstLink::Gitlink(entry_path) => {
+                    return Ok(Err(format!("{entry_path} is a commit of another repository")));
                 }
             };
-            let resolved = match resolve(&at, &target) {
+            let resolved = match resolve(&entry_path, &target) {
                 Ok(resolved) => resolved,
                 Err(why) => {
                     let target = String::from_utf8_lossy(&target);
-                    return Ok(Err(format!("{at} links to {target:?}, which {why}")));
+                    return Ok(Err(format!("{entry_path} links to {target:?}, which {why}")));
                 }
             };
             current = join(&resolved, &rest);
@@ -94,11 +96,11 @@ impl Tree<'_> {
     /// Finds the first link on `path`.
     async fn first_link(&mut self, path: &str) -> Result<FirstLink, GitFault> {
         let mut folder = self.root.clone();
-        let mut at = String::new();
+        let mut entry_path = String::new();
         let mut rest = path;
         while !rest.is_empty() {
             let (name, after) = rest.split_once('/').unwrap_or((rest, ""));
-            at = join(&at, name);
+            entry_path = join(&entry_path, name);
             rest = after;
             let Some(Entry { mode, id }) = self.entry(&folder, name).await? else {
                 return Ok(FirstLink::Inside);
@@ -108,9 +110,9 @@ impl Tree<'_> {
                 MODE_FILE => return Ok(FirstLink::Inside),
                 MODE_SYMLINK => {
                     let target = self.objects.read("blob", &id, TARGET_BYTES_MAX).await?;
-                    return Ok(FirstLink::Link(at, target, rest.to_owned()));
+                    return Ok(FirstLink::Link(entry_path, target, rest.to_owned()));
                 }
-                _ => return Ok(FirstLink::Gitlink(at)),
+                _ => return Ok(FirstLink::Gitlink(entry_path)),
             }
         }
         Ok(FirstLink::Inside)

@@ -1,17 +1,21 @@
-//! Decides whether a landing repeats refused work, from the changed lines alone.
+//! Decides whether a landing repeats refused work, from the changed lines alone. Each line and each path is known only
+//! by its *fingerprint*, a short hash.
 //!
-//! Each refused file is compared with each file of the landing. An added line weighs twice as much as a removed one.
-//! Otherwise any other edit of the same line would count as a repeat.
+//! Each refused file is compared with each file of the landing. A file's *weight* is the sum of the weights of its
+//! changed lines. The landing repeats a refused file if one of its files shares enough of that weight.
+//!
+//! An added line weighs twice as much as a removed line. Every edit of a line removes the same old line, so with equal
+//! weights any other edit of that line would share half of the weight, and count as a repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{ChangedLinesV1, FileLinesV1};
 
-/// The share of a refused file's weight that repeats it under the same path.
+/// A file with the same path repeats a refused file if it shares at least this percentage of that file's weight.
 const SAME_PATH_PERCENT: usize = 50;
-/// The same under another path. It is higher, because many files share a licence header and imports.
+/// The percentage for a file with another path. It is higher, because many files share a licence header and imports.
 const OTHER_PATH_PERCENT: usize = 80;
-/// Fewer lines than this repeat a file under another path only if they are the whole change of that path.
+/// A file with another path must also share this many lines, unless the shared lines are all of its changed lines.
 const OTHER_PATH_LINES_MIN: usize = 3;
 
 const ADDED_WEIGHT: usize = 2;
@@ -27,9 +31,9 @@ fn lines_of(file: &FileLinesV1) -> BTreeSet<Line> {
 
 /// The changed lines of a landing.
 pub(super) struct LineIndex {
-    /// The path of each file, and its number of changed lines.
+    /// The fingerprint of each file's path, and its number of changed lines.
     files: Vec<(u32, usize)>,
-    /// The positions of the files that have each line.
+    /// For each line, the positions in `files` of the files that change it.
     places: BTreeMap<Line, Vec<usize>>,
 }
 
@@ -70,12 +74,12 @@ impl LineIndex {
             }
         }
         shared.into_iter().any(|(position, shared)| {
-            let (path, length) = self.files[position];
+            let (path, changed_lines) = self.files[position];
             let percent = 100 * shared.weight / weight;
             if path == refused.path {
                 return percent >= SAME_PATH_PERCENT;
             }
-            percent >= OTHER_PATH_PERCENT && (shared.lines >= OTHER_PATH_LINES_MIN || shared.lines == length)
+            percent >= OTHER_PATH_PERCENT && (shared.lines >= OTHER_PATH_LINES_MIN || shared.lines == changed_lines)
         })
     }
 }
