@@ -1,8 +1,14 @@
 //! Simulated commits of the landing queue. The gate's service builds them, and each verifier builds them again.
 //!
-//! The first three bytes of an id stand for the tree: how its check ends, how often a shared file was edited, and
-//! whether it has a file that two changes cannot both add. From feature level 11 on, the last two bytes say which copy of
-//! its change a commit is, and how many commits of its stack lie below it.
+//! The simulation has no git, so a commit is only its id of 20 bytes. The first three bytes describe its tree:
+//!
+//! - byte 0: how the commit's check ends;
+//! - byte 1: how often a shared file was edited;
+//! - byte 2: whether the tree has a file that two changes cannot both add.
+//!
+//! A *stack* is a chain of commits that build on each other. A *copy* of a stack makes the same changes under other
+//! ids. From feature level 11 on, the last two bytes of an id are the number of the copy, and the commit's *depth*: how
+//! many commits of its stack lie below it.
 
 use futures::future::BoxFuture;
 use redlatch_types::records::{
@@ -21,14 +27,14 @@ pub(crate) enum Change {
     Separate,
     /// It fails the check, and so does every commit on top of it.
     Broken,
-    /// It edits the shared file. After another such change it still applies, but has another digest.
+    /// It edits the shared file. It still applies on top of another such change, but the change's digest then differs.
     EditsFile,
-    /// It conflicts with another such change.
+    /// It adds a certain file, so it conflicts with another such change.
     AddsFile,
 }
 
 impl Change {
-    /// A commit with this change.
+    /// The id of a commit with this change. `salt` fills the bytes that do not describe the tree.
     pub(crate) fn commit(self, salt: Digest) -> Bytes {
         let tree = match self {
             Change::Separate => [0, 0, 0],
@@ -44,16 +50,17 @@ fn id(tree: [u8; 3], salt: Digest) -> Bytes {
     Bytes([&tree, &salt.0[..17]].concat())
 }
 
-/// A commit in a stack, above `depth` others. All copies of a stack change the same lines.
+/// The id of a commit in a stack, above `depth` other commits. All copies of a stack change the same lines.
 pub(crate) fn stacked(stack: u8, copy: u8, depth: u8) -> Bytes {
     Bytes([&[0; 3][..], &[stack; 15], &[copy, depth]].concat())
 }
 
-/// The commits and lines of a stack up to `head`, above the commit of a parent.
+/// Lists the commits and changed lines that belong to a request: the stack up to `head`. If the request builds on
+/// another request, `parent` is that request's commit, and the list begins above it.
 pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
     let [.., stack, copy, top] = head.0[..] else { unreachable!("an id has 20 bytes") };
     let bottom = parent.map_or(0, |it| it.0[19] + 1);
-    // Each commit stands for its own tree too.
+    // The list needs two ids for each ancestor: its commit and its tree. Here the commit's id serves as both.
     let ancestors = (bottom..top).rev().flat_map(|it| std::iter::repeat_n(stacked(stack, copy, it), 2)).collect();
     let file = |depth| {
         let path = u32::from_be_bytes([0, 0, stack, depth]);
@@ -64,27 +71,34 @@ pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
         .with_lines(Some(&lines))
 }
 
-/// The report of a built commit.
+/// The result of a successful build of `commit` for the request. `change` is the digest of the change.
 pub(crate) fn built(request: &RequestedV1, commit: Bytes, change: Digest) -> BuildResult {
     let rebased_from_optional = Some(request.head.clone()).filter(|it| *it != commit);
     let ancestors_optional = Some(Vec::from_iter(rebased_from_optional.clone()));
     BuildResult::Commit(commit.clone(), ContentsV1 { tree: commit, ancestors_optional, rebased_from_optional }, change)
 }
 
-/// Applies a request on top of a commit.
+/// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.
+/// For any other request, the two trees are merged byte by byte.
 pub(crate) fn build(request: &RequestedV1, onto: &Bytes) -> BuildResult {
-    let (own, below, is_exact) = (&request.head.0[..], &onto.0[..], request.method == LandingMethod::Exact);
+    let (requested, below, is_exact) = (&request.head.0[..], &onto.0[..], request.method == LandingMethod::Exact);
     if is_exact && *onto == request.base {
         return built(request, request.head.clone(), Digest::ZERO);
     }
-    if is_exact || own[2] & below[2] != 0 {
+    // The second condition: both commits add the file that only one of them can add.
+    if is_exact || requested[2] & below[2] != 0 {
         return BuildResult::Conflict(Text::lossy("simulated"));
     }
-    let commit = id([own[0] | below[0], own[1] + below[1], own[2] | below[2]], Digest::of(&[own, below].concat()));
-    built(request, commit, Digest::of(&[own, &[own[1] * below[1]]].concat()))
+    let commit = id(
+        [requested[0] | below[0], requested[1] + below[1], requested[2] | below[2]],
+        Digest::of(&[requested, below].concat()),
+    );
+    // The digest of the change depends on `onto` only if both commits edit the shared file.
+    built(request, commit, Digest::of(&[requested, &[requested[1] * below[1]]].concat()))
 }
 
-/// A verifier's evaluator for built commits.
+/// A verifier's evaluator. It builds the request again, and objects if the intent has another commit or another digest
+/// of the change. If the intent uses an approved review, the reviewed commit is checked in the same way.
 pub(crate) struct Builder;
 
 impl Evaluator for Builder {
@@ -96,11 +110,13 @@ impl Evaluator for Builder {
         Box::pin(async move {
             let intent = case.intent();
             let request = intent.request_optional.as_ref().ok_or("the intent has no request")?;
-            let signed = intent.change_optional.as_deref();
-            let signed = signed.map(|(ChangeApprovalV1::Review(it, _) | ChangeApprovalV1::Approved(it, _))| *it);
+            let approval = intent.change_optional.as_deref();
+            let signed_change =
+                approval.map(|(ChangeApprovalV1::Review(it, _) | ChangeApprovalV1::Approved(it, _))| *it);
             for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
                 match build(request, &land.old) {
-                    BuildResult::Commit(id, _, change) if id == land.new && signed.is_none_or(|it| it == change) => {}
+                    BuildResult::Commit(id, _, change)
+                        if id == land.new && signed_change.is_none_or(|it| it == change) => {}
                     _ => return Ok(Report::against("the commit is not the requested change")),
                 }
             }

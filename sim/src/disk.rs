@@ -1,12 +1,14 @@
 //! The storage engine of a simulated node: the product's own simulated engine with a recorder around it. It
-//! can also crash a node at one exact write, and break a promise so that an invariant has to notice.
+//! can also crash a node at one exact write. With a *planted fault*, a deliberate bug that an invariant must detect,
+//! it breaks a promise of the storage engine.
 //!
 //! ```text
 //!   node ──write──▶ RecordedEngine ─(fault?)─▶ SimEngine on a SimDisk
 //!                        └─▶ History: votes, applied entries, leaves, as the node assumes them to be stored
 //! ```
 //!
-//! It reads the record layouts that `log_store`, `record` and `archive` document.
+//! The recorder decodes the stored bytes itself, with the record layouts that `log_store`, `record` and `archive`
+//! document.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,6 +34,7 @@ const VOTE: &[u8] = b"raft/vote";
 const PURGED: &[u8] = b"raft/purged";
 const APPLIED: &[u8] = b"sm/applied";
 const COSIGNED: &[u8] = b"cosign/last";
+/// A key that sorts after every key of the log.
 const LOG_END: [u8; 9] = [u8::MAX; 9];
 
 /// The node whose disk drops leaves under [`DiskBug::LeavesDropped`].
@@ -89,7 +92,7 @@ impl CrashTrap {
         self.lock().triggered
     }
 
-    /// Triggers the trap if it is armed for this write.
+    /// Triggers the trap if it is armed for this kind of write. Returns whether it did.
     fn triggers(&self, what: Option<CrashAt>) -> bool {
         let mut armed = self.lock();
         let triggers = what.is_some() && armed.crash_at == what;
@@ -123,10 +126,12 @@ impl std::fmt::Debug for RecordedEngine {
     }
 }
 
-/// Terms and digests of the log's entries, to find the entry of an applied index.
+/// The recorder's copy of the Raft log. It is needed to find the entry of an applied index.
 #[derive(Default)]
 struct LogMirror {
+    /// By index: term and digest of the entry.
     entries: BTreeMap<u64, (u64, Digest)>,
+    /// The last applied index that was recorded.
     applied: u64,
     /// The term in which this node leads, according to its vote.
     leading_term: Option<u64>,
@@ -143,6 +148,7 @@ struct BatchSummary {
     cosigned: Option<(u64, Digest)>,
     /// Whether the batch appends entries to the Raft log.
     appends: bool,
+    /// The kind of this write, if a crash trap can be armed for it.
     crash_point: Option<CrashAt>,
 }
 
@@ -197,7 +203,8 @@ impl RecordedEngine {
         }
     }
 
-    /// Records the log of a node that has just won an election: it stores its own vote as committed.
+    /// Records the node's log if this batch shows that the node has just won an election. The winner stores a committed
+    /// vote for itself.
     fn record_election(&self, summary: &BatchSummary) {
         let won = summary.vote.filter(|vote| vote.committed);
         let Some(VoteSeen { term, .. }) = won.filter(|vote| vote.candidate == Some(self.node)) else {
@@ -262,8 +269,9 @@ impl RecordedEngine {
         events.push(DiskEvent::AppliedSynced(applied));
     }
 
-    /// The message that the node sends once this write is durable: a leader's append, or a candidate's vote
-    /// request.
+    /// Reconstructs the message that the node sends once this write is durable: a leader's append, or a candidate's
+    /// vote request. `None` for any other write. The world keeps these messages, so that a fault can deliver them
+    /// again. If the batch has a vote, this also notes whether the node leads.
     fn message(&self, summary: &BatchSummary, ops: &[Op]) -> Option<PeerMessage> {
         let mut mirror = self.mirror();
         let log_id = |(index, (term, _)): (&u64, &(u64, Digest))| v1::RaftLogId { term: *term, index: *index };
@@ -286,7 +294,7 @@ impl RecordedEngine {
             sender: self.node,
             vote: Some(self.vote(term, true)),
             previous: Some(log_id(previous)),
-            // The disk does not say what is committed. A later message does.
+            // The disk does not store the commit index. The follower learns it from a later message.
             committed: None,
             entries: appended.into_iter().map(|(_, entry)| entry).collect(),
             rows: Vec::new(),
@@ -371,6 +379,7 @@ impl LogMirror {
 impl BatchSummary {
     fn of(batch: &WriteBatch) -> BatchSummary {
         let mut summary = BatchSummary::default();
+        // A purge deletes a range of the log too, but it is not a truncation.
         let purges = batch.ops().iter().any(|op| matches!(op, Op::Put { key, .. } if key == PURGED));
         for op in batch.ops() {
             match op {
@@ -465,7 +474,7 @@ impl Engine for RecordedEngine {
 /// Makes all earlier writes durable, with an empty synced write.
 async fn sync_after_delay(engine: SimEngine) {
     world::sleep(SYNC_DELAY).await;
-    // After a fault the engine itself ends the process.
+    // Ignore an error: after a storage fault, the engine itself ends the process.
     let _ = engine.write(WriteBatch::new(), Durability::Synced).await;
 }
 
@@ -473,7 +482,8 @@ fn index_of(key: &[u8]) -> Option<u64> {
     key.try_into().ok().map(u64::from_be_bytes)
 }
 
-/// Decodes a vote: term u64, 0 or 1 with a candidate u64, committed u8.
+/// Decodes a vote. Its layout is the term (u64), a byte that says whether a candidate (u64) follows, and a byte that
+/// says whether the vote is committed.
 fn vote_in(value: &[u8]) -> Option<VoteSeen> {
     let (term, rest) = unframed("vote", value).ok()?.split_first_chunk::<8>()?;
     let (candidate, committed) = match rest {

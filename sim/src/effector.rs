@@ -1,5 +1,5 @@
-//! The programs behind the simulated effectors. A start is recorded like the move of a ref, so the invariants of gates
-//! watch it.
+//! The programs that the simulated effectors start for guarded calls. They only wait, and then succeed. The start of a
+//! program is recorded like the move of a ref, so the invariants for git gates check guarded calls too.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::history::{AllowedPush, RefMove};
 use crate::process::Stage;
 use crate::trace::Who;
 
-/// How long the preparation of a call takes, and its program.
+/// How long the preparation of a call takes. Its program takes the same time again.
 const STEP_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct SimPrograms(pub(crate) Stage);

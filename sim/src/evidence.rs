@@ -1,4 +1,7 @@
-//! What the leaves say from the evidence rule on. A simulated world sets at most one rule.
+//! Collects the journal's events that concern the evidence rule, for the invariants about promotions and releases.
+//!
+//! The evidence rule says which track record an agent needs for a higher tier, and which tests a release needs. Events
+//! from before the rule was set are ignored. A simulated world sets at most one rule.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +15,16 @@ use crate::journal::Journal;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) rule: Option<Box<EvidenceRuleV1>>,
-    /// By position: each act with its signer.
+    /// By position: each evidence act with its signer.
     pub(crate) acts: BTreeMap<u64, (SubjectId, EvidenceActV1)>,
     /// By position: the subject that has lost a tier, other than by a reset.
     pub(crate) demotions: BTreeMap<u64, SubjectId>,
+    /// The intents that were frozen under the rule.
     intents: BTreeMap<IntentDigest, SovereignActionIntentV1>,
 }
 
 impl Evidence {
+    /// Records the next event of the journal.
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
             Event::ConstitutionAmended(it) => self.rule.clone_from(&it.evidence_optional),
@@ -39,7 +44,8 @@ impl Evidence {
 }
 
 impl Journal {
-    /// Checks each freeze and each positive step under the rule. `check` gets the position, and says what is missing.
+    /// Calls `check` for the freeze and for each positive step of every intent that was frozen under the rule. `check`
+    /// gets the position of the step, and its error says which evidence is missing.
     pub(crate) fn check_steps_under_rule(
         &self,
         check: impl Fn(&Journal, &EvidenceRuleV1, u64, &SovereignActionIntentV1) -> Result<(), String>,
@@ -58,7 +64,7 @@ impl Journal {
         Ok(())
     }
 
-    /// The intents under the rule whose effects are reported as done between two positions.
+    /// The intents under the rule whose effects are reported as done at a position in `first..end`.
     pub(crate) fn done_between(&self, first: u64, end: u64) -> impl Iterator<Item = &SovereignActionIntentV1> {
         self.reported
             .range(first..end)

@@ -17,7 +17,7 @@ pub fn of(leaf: &[u8]) -> Fact {
     }
 }
 
-/// The trace's line for a leaf: the event's name and its subject.
+/// The trace's line for a leaf: the event's name, and what the event is about.
 pub fn leaf_event(position: u64, leaf: &[u8]) -> What {
     let (word, about) = match Event::from_canonical(leaf) {
         Ok(event) => (event.word(), about(&event)),
@@ -26,7 +26,7 @@ pub fn leaf_event(position: u64, leaf: &[u8]) -> What {
     What::Leaf { position, word: Word(word.to_owned()), about }
 }
 
-/// What an event is about: empty, or words after a space.
+/// The details that follow an event's name in the trace. They begin with a space, unless they are empty.
 fn about(event: &Event) -> String {
     let short = |intent: &IntentDigest| intent.to_string()[..12].to_owned();
     match event {
@@ -64,7 +64,8 @@ fn about(event: &Event) -> String {
 /// Whether a node always cosigns the head right after this leaf, even while it has a RED that is not latched.
 /// It does so for every step of a stop and for a new roster.
 pub fn is_always_cosigned(leaf: &[u8]) -> bool {
-    // An amendment also publishes an epoch. The epoch of a stop comes together with the stop's marker.
+    // `EpochPublished` does not count, because an amendment publishes an epoch too. If a stop publishes the epoch, the
+    // stop's marker is written with it, and that marker counts.
     Event::from_canonical(leaf).is_ok_and(|event| match event {
         Event::EpochPublished(_) => false,
         Event::RosterChanged(_) => true,
@@ -72,7 +73,8 @@ pub fn is_always_cosigned(leaf: &[u8]) -> bool {
     })
 }
 
-/// The votes that a decision counts: verifier, intent and digest of the signed vote.
+/// The votes that a decision counts: verifier, intent and digest of the signed vote. Empty if the leaf is not a
+/// decision.
 pub fn counted(leaf: &[u8]) -> Vec<(VerifierId, IntentDigest, Digest)> {
     let Ok(Event::Authorized(authorized)) = Event::from_canonical(leaf) else {
         return Vec::new();

@@ -1,8 +1,9 @@
 //! Faults of nodes and of the network between them. They are drawn from the seed, written into the trace and
 //! carried out by the world.
 //!
-//! A drawn fault can be impossible, such as the pause of a node that is down. The world then does nothing. A
-//! majority is cut off only for a time, because liveness is checked after the faults.
+//! The first number of most faults is the number of a node. A drawn fault can be impossible, such as the pause of a
+//! node that is down. The world then does nothing. Faults may cut off a majority of the nodes, because liveness is
+//! checked only after all faults have ended.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -13,7 +14,7 @@ use crate::seed::Rng;
 /// A fault of a node, or the end of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Kills a node with SIGKILL. The operating system lives, so written pages survive.
+    /// Kills a node with SIGKILL. The operating system keeps running, so written pages survive.
     Kill(u64),
     /// Cuts the power of a node. This many of its oldest unsynced writes survive.
     PowerLoss(u64, usize),
@@ -23,11 +24,11 @@ pub enum Fault {
     StartAll,
     /// Cuts a node off from its peers. Clients still reach it.
     Isolate(u64),
-    /// Drops messages from the first to the second.
+    /// Drops messages from the first node to the second node.
     OneWay(u64, u64),
-    /// Calls of the first to the second get no answer and no error until the caller notices.
+    /// Calls from the first node to the second node get no answer and no error until the caller notices.
     HalfOpen(u64, u64),
-    /// Puts a node behind 5 Mbit/s and a round trip of 150 ms.
+    /// Limits a node's link to 5 Mbit/s, with a round trip of 150 ms.
     Narrow(u64),
     /// Repairs all links between nodes.
     Heal,
@@ -137,7 +138,8 @@ pub(crate) fn node_number(name: &str, nodes: &Nodes) -> Option<u64> {
 /// Draws the details of one kind of fault.
 type Make = fn(&mut Rng, Nodes) -> Fault;
 
-/// Weights of the random mix. Repairs outweigh faults, so that a run spends time in every state in between.
+/// Weights of the random mix. Repairs outweigh faults, so that faults do not pile up and a run spends
+/// time in every state between healthy and broken.
 const WEIGHTS: [(u64, Make); 18] = [
     (8, |rng, nodes| Fault::Kill(rng.within(nodes))),
     (6, |rng, nodes| Fault::PowerLoss(rng.within(nodes), surviving_writes(rng))),
@@ -168,12 +170,12 @@ const WEIGHTS: [(u64, Make); 18] = [
 /// Draws the next fault in a world with these nodes.
 pub fn draw(rng: &mut Rng, nodes: Nodes) -> Fault {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
-    let mut left = rng.below(total);
+    let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
-        if left < weight {
+        if roll < weight {
             return make(rng, nodes);
         }
-        left -= weight;
+        roll -= weight;
     }
     Fault::Heal
 }
@@ -186,6 +188,7 @@ fn surviving_writes(rng: &mut Rng) -> usize {
 fn two_nodes(rng: &mut Rng, nodes: &Nodes) -> (u64, u64) {
     let count = *nodes.end();
     let one = rng.within(nodes.clone());
+    // Go 1 to `count - 1` nodes further, and wrap around. Nodes are numbered from 1.
     (one, (one + rng.between(1, count) - 1) % count + 1)
 }
 

@@ -1,6 +1,9 @@
 //! The forge behind the simulated relay. A push can arrive after its client has given up, or was killed.
 //!
-//! The refs are those of [`crate::refs`]. Each question to the forge first delivers the pushes that are due.
+//! The forge keeps its refs in [`crate::refs`]. Each ref has a *fence*: a helper branch that a push must move together
+//! with the ref. The relay makes a delayed push fail by moving the fence first.
+//!
+//! Delayed pushes wait in a list. Whenever a ref or a fence is read, the pushes that are due are delivered first.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,19 +28,22 @@ const PUSH_TIME: Duration = Duration::from_millis(60);
 #[derive(Default)]
 pub(crate) struct ForgeState {
     fences: BTreeMap<Text, Fence>,
-    /// For the commit of each revert, the commit whose files it has.
+    /// By revert commit: the earlier commit whose files the revert has restored.
     reverts: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// How long the next pushes take. The last one comes first.
+    /// How long the next pushes take. Each push takes its delay from the end of the list.
     pub(crate) delays: Vec<Duration>,
     /// The pushes on their way, by the time of their arrival in microseconds and their number.
     pub(crate) underway: BTreeMap<(u64, u64), Push>,
+    /// The number of the latest push.
     pushes: u64,
 }
 
 /// One atomic push of a ref and its fence.
 pub(crate) struct Push {
     wanted: Move,
+    /// The fence that the push expects. The push fails if the fence has moved.
     from: Fence,
+    /// The number of the landing's marker, which the new fence records.
     marker: u64,
     intent: IntentDigest,
 }
@@ -45,6 +51,7 @@ pub(crate) struct Push {
 /// The forge as one relay sees it.
 pub(crate) struct SimForge {
     stage: Stage,
+    /// Whether this relay also asks the actuator. It is recorded with each push, for the invariants.
     asks_actuator: bool,
 }
 
@@ -66,6 +73,7 @@ impl SimForge {
         refs
     }
 
+    /// Reads or changes the state of the forge.
     pub(crate) fn with<T>(&self, change: impl FnOnce(&mut ForgeState) -> T) -> T {
         self.stage.refs.with_forge(change)
     }
@@ -79,11 +87,13 @@ impl SimForge {
         self.with(|it| it.fences.insert(reference.clone(), fence));
     }
 
+    /// Identifies the files of a commit. That is the commit's own id, or for a revert the id of the restored commit.
     fn files_of(&self, commit: &[u8]) -> Vec<u8> {
         self.with(|it| it.reverts.get(commit).cloned()).unwrap_or(commit.to_vec())
     }
 }
 
+/// Makes up the id of a new commit on top of `commit`.
 fn child_of(commit: &[u8]) -> Bytes {
     Bytes(Digest::of(commit).0[..20].to_vec())
 }

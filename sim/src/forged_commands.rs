@@ -1,5 +1,6 @@
-//! Forged commands: requests in another subject's name, and decisions that do not follow from the votes. Here
-//! the quorum's key signs anything.
+//! Forged commands: requests in another subject's name, and decisions that do not follow from the votes. Scenarios
+//! send them to test that the journal refuses them. The simulator has the quorum's key, so even a forged decision has a
+//! valid group signature.
 
 use redlatch_journal::Authority;
 use redlatch_types::command::{Authorization, RawCommand};
@@ -17,7 +18,7 @@ pub enum Forgery {
     GreenBeforeTheFreeze,
     /// Only two verifiers approve.
     TwoVotes,
-    /// The seal sheet has another vote than the one that counts.
+    /// The seal sheet, the list of sealed votes, has a different vote in place of one that the decision counts.
     AnotherSheet,
     /// The signed record leaves out a vote.
     HiddenVote,
@@ -34,14 +35,15 @@ impl Forgery {
     ];
 }
 
-/// Signs a request to freeze with an agent's key. The request keeps the caller that it names.
+/// Signs a freeze request again, with the key of `agent`. The request still names its original caller. Other commands
+/// are returned unchanged.
 pub fn signed_by(organism: &Organism, agent: u64, command: RawCommand) -> RawCommand {
     match command {
         RawCommand::FreezeIntent(envelope, payload) => {
-            let named = envelope.open::<CausalEnvelopeV1>();
-            let named = named.expect("it was signed a moment ago");
+            let opened = envelope.open::<CausalEnvelopeV1>();
+            let opened = opened.expect("it was signed a moment ago");
             let key = organism.party_key(&agent_name(agent));
-            let envelope = Envelope::seal(envelope.scope, &key, named.record());
+            let envelope = Envelope::seal(envelope.scope, &key, opened.record());
             RawCommand::FreezeIntent(envelope, payload)
         }
         other => other,

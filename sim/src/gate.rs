@@ -1,12 +1,14 @@
-//! The host of the gate, which is a git server. Clients push committed landings, the product's gate allows or
-//! refuses each push, and a service completes what interrupted pushes and stops have left.
+//! The simulated git server on which the git gate runs. Clients push committed landings, and the product's gate allows
+//! or refuses each push. The gate's service works in *rounds*: it reports the outcomes of interrupted pushes, and
+//! carries out the rollbacks that stops have ordered.
 //!
 //! ```text
 //!   COMMIT ─▶ push ─▶ ask actuator, permit, claim, ask nodes ─▶ git moves the ref ─▶ outcome
 //!               └─ retried later, if the answer was unclear       rounds: claims left by killed pushes, rollbacks
 //! ```
 //!
-//! [`Refs`] takes the place of git. If it is on a forge, two relays run in place of the hooks.
+//! [`Refs`] takes the place of git. If the repository is on a forge, two relays run in place of the hooks. In a world
+//! with guarded calls, two effectors do.
 //! This file records what the gate allows and which refs move.
 
 use std::collections::BTreeSet;
@@ -85,7 +87,7 @@ impl Host for GateHost {
     }
 }
 
-/// The host between two starts.
+/// The running host, from its start until it is killed.
 struct Running {
     host: GateHost,
     /// The disk with the gate's state. Only one process at a time can open it.
@@ -94,7 +96,8 @@ struct Running {
     finished_landings: Mutex<BTreeSet<IntentDigest>>,
 }
 
-/// Runs the host until it is killed.
+/// Runs the host until it is killed. `run_effector` and `run_relay` never return, so the clients and the service start
+/// only in a world that has neither effectors nor a forge.
 ///
 /// # Errors
 /// The reason for which the service ended.
@@ -103,13 +106,13 @@ pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
     let running = Arc::new(Running { host, disk, finished_landings: Mutex::default() });
     let has_effectors = running.stage().history().gate.has_effectors;
     if has_effectors {
-        // A second effector, which has lost its disk at each start.
+        // A second effector competes with the first. It gets an empty disk at each start.
         let second = Arc::clone(&running);
         world::spawn(async move { second.run_effector(&SimDisk::new(), "second effector").await });
         running.run_effector(&running.disk, "effector").await;
     }
     if running.stage().refs.are_on_a_forge() {
-        // A second relay, which has lost its disk at each start.
+        // A second relay competes with the first. It gets an empty disk at each start.
         let second = Arc::clone(&running);
         world::spawn(async move { second.run_relay(&SimDisk::new(), "second relay").await });
         running.run_relay(&running.disk, "relay").await;
@@ -127,7 +130,7 @@ impl Running {
         &self.host.stage
     }
 
-    /// Random choices of this start, for one purpose.
+    /// A random generator for one purpose. It depends on the current time, so it differs after each restart.
     fn rng(&self, purpose: &str) -> Rng {
         let stage = self.stage();
         let purpose = format!("{purpose} of the gate since {}", stage.now_us());
@@ -180,7 +183,8 @@ impl Running {
             };
             let what = format_args!("push to {}: {what}", wanted.reference);
             self.stage().note(Who::Party(GATE), what);
-            if !result.is_err_and(|error| may_pass_later(&error)) {
+            let should_retry = result.is_err_and(|error| may_pass_later(&error));
+            if !should_retry {
                 let mut finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
                 finished_landings.insert(intent);
             }
@@ -258,7 +262,7 @@ impl Running {
                 relay(&mut gate, &forge, &state).await
             };
             match round.await {
-                Ok(left) => self.remote().record_pending_work(left),
+                Ok(pending_work) => self.remote().record_pending_work(pending_work),
                 Err(error) => self.stage().note(Who::Party(GATE), format_args!("{name}: {error}")),
             }
         }
@@ -274,7 +278,7 @@ impl Running {
                 gate.catch_up().await?;
                 let state = GateState::hold(|| disk.open(), gate.bounds().deadline).await?;
                 for intent in open_calls(&gate, &state).await?.due {
-                    // So both effectors try to claim.
+                    // Wait until the other effector has seen the call too, so that both try to claim it.
                     world::sleep(Duration::from_millis(EFFECTOR_ROUND_MS)).await;
                     carry_out(&mut gate, &programs, &state, intent).await?;
                 }
@@ -286,11 +290,11 @@ impl Running {
         }
     }
 
-    /// Runs the service beside the repository.
+    /// Runs the rounds of the gate's service.
     async fn run_service(&self) -> Result<(), String> {
         let mut gate = self.gate().map_err(|failure| failure.text)?;
         let mut rng = self.rng("rounds");
-        // A push may come before the service first cleans up after another push.
+        // Delay the first round at random, so that a new push may arrive before an interrupted push is settled.
         world::sleep(Duration::from_millis(rng.below(ROUND_MS))).await;
         let mut round = 0_u64;
         loop {
@@ -304,10 +308,11 @@ impl Running {
         }
     }
 
-    /// Settles what interrupted pushes and stops have left, if there is anything.
+    /// Reports the outcomes of interrupted pushes, and carries out ordered rollbacks. A full round also updates the
+    /// roster. Any other round does nothing unless a rollback is due.
     async fn run_round(&self, gate: &mut Gate, is_full: bool) -> Result<(), GateError> {
         if is_full {
-            // If no node shows a new roster, the known roster stays valid.
+            // Ignore an error: if no node shows a new roster, the known roster stays valid.
             let _ = gate.follow().await;
         }
         let refs = &self.remote();
@@ -316,8 +321,8 @@ impl Running {
             return Ok(());
         }
         let state = self.lock_state(gate.bounds().deadline).await?;
-        let left = reconcile(gate, refs, &state).await?;
-        refs.record_pending_work(left);
+        let pending_work = reconcile(gate, refs, &state).await?;
+        refs.record_pending_work(pending_work);
         Ok(())
     }
 }

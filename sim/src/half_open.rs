@@ -1,7 +1,7 @@
 //! Half-open connections: only the caller still considers them open, as after a power loss or behind a
 //! firewall that forgets. Calls get no answer and no error until the caller notices.
 //!
-//! Other partitions refuse a call at once. Half-open connections find callers that wait without a deadline.
+//! Other partitions refuse a call at once. So only this fault reveals callers that wait without a deadline.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use crate::trace::Who;
 pub struct HalfOpen(Arc<Mutex<BTreeSet<(Who, Who)>>>);
 
 impl HalfOpen {
-    /// From now on, calls of the first to the second are lost.
+    /// From now on, calls from `caller` to `callee` are lost.
     pub fn begin(&self, caller: Who, callee: Who) {
         self.lock().insert((caller, callee));
     }
@@ -23,7 +23,7 @@ impl HalfOpen {
         self.lock().retain(|pair| !is_between_nodes(pair));
     }
 
-    /// Repairs all other connections.
+    /// Repairs every connection that is not between two nodes.
     pub fn end_of_parties(&self) {
         self.lock().retain(is_between_nodes);
     }

@@ -1,8 +1,12 @@
 //! What happened in one run, for the invariants: what each disk stored, what each node applied and stated,
 //! and what clients were promised.
 //!
-//! This file only records. [`crate::invariants`] compares. A test can therefore build a history of its own
+//! This file only records, and [`crate::invariants`] checks the record. A test can therefore build a record of its own
 //! and check one invariant on it.
+//!
+//! The word *history* has two meanings here. The type `History` is the record of a run. A *history of the journal*
+//! lasts from the founding or a recovery until the next recovery, and each one gets its own `History`.
+//! A run has *settled* when its faults have ended and the nodes have caught up with each other.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
@@ -75,11 +79,11 @@ pub struct StatusSeen {
     pub asked_us: u64,
     /// The intent that the question named.
     pub intent: Option<IntentDigest>,
-    /// The answer.
+    /// The answer: whether the scope is free or stopped.
     pub scope: ScopeState,
     /// Number of leaves in the journal that the node answered from.
     pub size: u64,
-    /// Number of REDs that were signed when the answer was read.
+    /// Number of REDs that had been signed by the time the client read the answer.
     pub reds: usize,
 }
 
@@ -88,7 +92,7 @@ pub struct StatusSeen {
 pub struct BallotSeen {
     /// Digest of the signed vote.
     pub vote: Digest,
-    /// Digest of the seal sheet under which the vote was opened, if it was opened.
+    /// Digest of the seal sheet, the list of sealed votes, under which the vote was opened, if it was opened.
     pub sheet: Option<Digest>,
     /// The commitments to this ballot's nonces.
     pub nonces: Vec<NonceSeen>,
@@ -108,7 +112,7 @@ impl BallotSeen {
 pub struct NonceSeen {
     /// The verifier's boot to which the nonce belongs.
     pub boot: u64,
-    /// Number of the issue. A verifier issues several nonces at once for an intent.
+    /// Number of the *issue*: a batch of nonces that a verifier generates at once for an intent.
     pub issue: u64,
     /// Digest of the commitment.
     pub commitment: Digest,
@@ -123,7 +127,7 @@ pub struct RaisedSeen {
     pub record: Digest,
 }
 
-/// What the actuator holds, as its disk stored it.
+/// The actuator's HOLD from a certain time on, as its disk stored it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HoldSeen {
     /// Since when, in microseconds.
@@ -159,7 +163,7 @@ pub struct RefMove {
 pub struct GateSeen {
     /// Whether the world has a gate.
     pub is_present: bool,
-    /// What the actuator held, in order.
+    /// Each HOLD that the actuator stored, in order.
     pub held: Vec<HoldSeen>,
     /// Pushes that the gate allowed, in order.
     pub let_through: Vec<AllowedPush>,
@@ -167,7 +171,7 @@ pub struct GateSeen {
     pub moved: Vec<RefMove>,
     /// Whether two effectors run in place of the hooks.
     pub has_effectors: bool,
-    /// The calls that an effector has seen. A start of one counts as the move of a ref.
+    /// The calls that an effector has seen. The start of such a call is recorded as the move of a ref.
     pub calls: BTreeSet<IntentDigest>,
 }
 
@@ -193,7 +197,7 @@ pub struct Elected {
     pub applied: u64,
 }
 
-/// Values with the nodes that reported them. Two values under one key contradict each other.
+/// By value: the nodes that reported it. All nodes should report the same value, so a second entry is a contradiction.
 pub type Observed<T> = BTreeMap<T, BTreeSet<u64>>;
 
 /// Everything that was recorded in a run. If the nodes lose the journal, its next history has a record of its
@@ -202,11 +206,12 @@ pub type Observed<T> = BTreeMap<T, BTreeSet<u64>>;
 pub struct History {
     /// Number of the journal's history.
     pub number: u64,
-    /// The record of the lost history before. `None` in the first history.
+    /// The record of the previous, lost history. `None` in the first history.
     pub earlier: Option<Box<History>>,
     /// Number of leaves that this history keeps of the earlier one.
     pub kept: u64,
-    /// Size and root of the leaves that this history keeps: as the backup has them, and as the root signed them.
+    /// Size and Merkle root of the kept leaves, from two sources: the backup, and the act that the root key signed. If
+    /// the two agree, the set has one element.
     pub kept_heads: BTreeSet<(u64, Digest)>,
     /// By number of a history: digest of the state with which each node began it.
     pub beginnings: BTreeMap<u64, Observed<Digest>>,
@@ -227,13 +232,14 @@ pub struct History {
     pub leaves: BTreeMap<u64, Observed<Digest>>,
     /// By position: when a leaf was first written there, in microseconds.
     pub written: BTreeMap<u64, u64>,
-    /// By position: what the first leaf there says.
+    /// By position: the fact of the first leaf that any node wrote there.
     pub facts: BTreeMap<u64, Fact>,
     /// What the leaves say about decisions, effects and stops.
     pub journal: Journal,
     /// By index of an applied entry: fingerprint of the state after it.
     pub states: BTreeMap<u64, Observed<Digest>>,
-    /// By mission and head: the path from the current step to the current position, as the state had it.
+    /// By mission and head: the mission's path in the state. The path is the current step, followed by the
+    /// branches that interrupt it.
     pub mission_paths: BTreeMap<(MissionNumber, u64), Vec<Position>>,
     /// By node: sizes of the heads that it cosigned. Heads right after a stop are left out, because every
     /// node cosigns those at any time.
@@ -265,8 +271,8 @@ pub struct History {
 }
 
 impl History {
-    /// The record of the history that follows a lost one and keeps these leaves. Verifiers and the gate go on
-    /// with their stores, and so does their part of the record.
+    /// Begins the record of the history that follows the lost history `earlier`, and keeps the leaves `kept`. Verifiers
+    /// and the gate keep their stores, so their parts of the record are copied.
     pub fn after(earlier: History, kept: &[Vec<u8>]) -> History {
         let mut next = History {
             number: earlier.number + 1,
@@ -274,7 +280,7 @@ impl History {
             ballots: earlier.ballots.clone(),
             counted: earlier.counted.clone(),
             gate: GateSeen {
-                // These pushes have been checked against the leaves of their time.
+                // Drop the allowed pushes. They were already checked against the leaves of the lost history.
                 let_through: Vec::new(),
                 ..earlier.gate.clone()
             },
@@ -282,7 +288,7 @@ impl History {
         };
         for (position, leaf) in (0..).zip(kept) {
             let written_us = earlier.written.get(&position).copied();
-            // 0 is no node: the leaves come from a backup.
+            // The leaves come from a backup, so record them for node 0, which does not exist.
             next.take_leaf(written_us.unwrap_or_default(), position, leaf, 0);
         }
         next.earlier = Some(Box::new(earlier));
@@ -294,7 +300,7 @@ impl History {
         map.entry(key).or_default().entry(value).or_default().insert(node);
     }
 
-    /// Records where the mission in the slot works.
+    /// Records the path of the mission that holds the slot, unless a path is already recorded for its head.
     pub fn take_mission_path(&mut self, authority: &Authority) {
         let slot = authority.mission_in_slot();
         if let Some((number, mission)) = slot.and_then(|it| Some((it, authority.mission(it)?))) {
@@ -309,8 +315,8 @@ impl History {
         roots.entry(root).or_default().insert(who.to_owned());
     }
 
-    /// Records the head in a witness's store. After the end of a history the store may still have its last
-    /// head, but no other head of that history.
+    /// Records the head in a witness's store. A head of an earlier history is in order only if the witness signed it
+    /// before that history ended. Otherwise it is added to `outdated_heads`.
     pub fn witness(&mut self, head: &Checkpoint, who: &str) {
         if head.origin.history == self.number {
             return self.sign(head.size, head.root, who);
@@ -354,7 +360,7 @@ impl History {
 pub enum BrainEvent {
     /// A process has started.
     Started,
-    /// A caller has heard that its write is stored.
+    /// A caller was told that its write is stored.
     Acknowledged {
         /// The repository.
         brain: String,
@@ -379,7 +385,7 @@ pub enum BrainEvent {
     Cancelled {
         /// The job.
         job: u64,
-        /// The subject that has started it. `None` is the service.
+        /// The subject that has started the job. `None` if the service started it itself.
         caller: Option<String>,
     },
     /// A brain has read its disks.

@@ -1,4 +1,4 @@
-//! Commands by which people propose a change and decide on it.
+//! Builds the commands by which simulated people propose a change and get it decided. The workload sends them.
 //!
 //! ```text
 //!   propose ─▶ frozen ─┬▶ ask ─▶ approve: a person with an authenticator ─┐
@@ -6,7 +6,8 @@
 //!                      └▶ votes of the quorum ────────────────────────────┘
 //! ```
 //!
-//! All signatures are real. This file sends nothing.
+//! A person first asks the journal for a *challenge*, and then approves or declines by signing it with a passkey. All
+//! signatures are real.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
@@ -25,7 +26,7 @@ use crate::seed::Rng;
 pub enum Basis {
     /// A person's approval.
     Approval(HumanApprovalV1),
-    /// Receipts of a gate's runner.
+    /// A runner's signed test results, from which a policy decides.
     Receipts(Vec<Envelope>),
     /// Votes of the quorum.
     Votes,
@@ -47,8 +48,8 @@ impl Organism {
         let now = authority.clock.state_time;
         let proposer = proposer(authority, &payload);
         let gate = payload.class().is_external().then(|| subject(GATE));
-        let landing = payload.land().map(LandPayload::candidate_digest);
-        let evidence = landing.map(|it| self.gate_receipt(it).evidence_digest());
+        let candidate = payload.land().map(LandPayload::candidate_digest);
+        let evidence = candidate.map(|it| self.gate_receipt(it).evidence_digest());
         let proposal = ProposalV1 {
             expected_store_version: current.map_or(0, |it| it.store_version),
             promotion_target_subject_id_optional: promoted(&payload),
@@ -116,7 +117,7 @@ impl Organism {
                 receipts,
             })),
             Basis::Approval(approval) => {
-                // The journal decides with the approvals that it has recorded.
+                // If the journal records approvals when they arrive, the command does not carry the approval.
                 let approvals = match authority.records_approvals() {
                     true => Vec::new(),
                     false => vec![approval],
@@ -175,9 +176,10 @@ impl Organism {
         challenge_id: ChallengeId,
         value: &Digest,
     ) -> Option<HumanApprovalV1> {
-        let made = authenticator(self.seed, person, 0);
+        // The first authenticator only supplies the credential id. The second one continues the key's stored counter.
+        let for_lookup = authenticator(self.seed, person, 0);
         let mut keys = governance.human_keys.iter();
-        let (key_id, key) = keys.find(|(_, it)| it.key.credential_id.0 == made.credential_id())?;
+        let (key_id, key) = keys.find(|(_, it)| it.key.credential_id.0 == for_lookup.credential_id())?;
         let mut authenticator = authenticator(self.seed, person, key.counter);
         let assertion = authenticator.assert(WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, value);
         Some(HumanApprovalV1 {
@@ -193,20 +195,20 @@ impl Organism {
     }
 }
 
-/// An agent whose grant allows the action. If there is none, the operator, who needs no grant where people
-/// decide.
+/// Chooses an agent whose grant allows the action. If there is no such agent, chooses the operator, who needs no grant
+/// where people decide.
 fn proposer(authority: &Authority, payload: &ActionPayload) -> Proposer {
     let class = payload.class();
     let governance = authority.governance.as_ref();
-    let lands = governance.and_then(|governance| {
+    let matching_grant = governance.and_then(|governance| {
         let mode = governance.epoch.active_mode;
         let mut grants = governance.grants.iter();
         grants.find(|(_, it)| {
-            let serves = it.grant.mode == mode && it.grant.max_tier >= LANDS;
-            serves && it.grant.action_classes.contains(&class)
+            let has_mode_and_tier = it.grant.mode == mode && it.grant.max_tier >= LANDS;
+            has_mode_and_tier && it.grant.action_classes.contains(&class)
         })
     });
-    match lands {
+    match matching_grant {
         Some((id, held)) => {
             Proposer { name: held.grant.subject_id.to_string(), kind: ActorKind::Agent, grant: Some(*id) }
         }

@@ -1,5 +1,6 @@
-//! What the leaves of the journal say about decisions, effects and stops, in the detail that the invariants
-//! need.
+//! Collects what the leaves of the journal say about decisions, effects and stops, in the detail that the invariants
+//! need. `History` passes each new leaf to `Journal::take`. The type `Journal` is this summary, not the product's
+//! journal.
 //!
 //! [`redlatch_promises::steps`] describes the steps of an intent. Signers are identified by the keys that the leaves enrol.
 
@@ -41,7 +42,7 @@ pub enum KeyRole {
 /// A request to freeze an intent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FreezeRequest {
-    /// The subjects that the leaf and the signed command name.
+    /// The caller, as the leaf names it and as the signed command names it. If both agree, the set has one element.
     pub named: BTreeSet<SubjectId>,
     /// The key that signed the request.
     pub key: PublicKey,
@@ -73,12 +74,12 @@ pub struct DecisionSeen {
     pub asked: Option<AuthorityVariant>,
     /// Who decided, according to the two labels in the leaf. A wrong label would mislead auditors.
     pub label: (AuthorityVariant, RatificationLabel),
-    /// Signer, intent and issue time of the GREEN; the time is state time in milliseconds. `None` if the
-    /// verdict is no GREEN.
+    /// Signer, intent and issue time of the GREEN. The time is state time in milliseconds. `None` if the
+    /// verdict is not a GREEN.
     pub green: Option<(PublicKey, IntentDigest, u64)>,
     /// The votes in the leaf. Empty if people or a policy decided.
     pub votes: Vec<VoteCast>,
-    /// The votes on the seal sheet.
+    /// The digests on the seal sheet, the list of sealed votes that may count.
     pub sheet: BTreeSet<Digest>,
     /// The votes that the quorum's signed record counts.
     pub counted: BTreeSet<Digest>,
@@ -104,7 +105,7 @@ pub struct ReportedOutcome {
     pub is_rollback: bool,
 }
 
-/// A tick, with the origin of its clock readings.
+/// A tick, and when each of its clock readings was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tick {
     /// The tick's number.
@@ -116,11 +117,11 @@ pub struct Tick {
 /// A number that the journal has issued. Permissions and stops name these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Issued {
-    /// Of a tick.
+    /// The number of a tick.
     Tick(TickNumber),
-    /// Of a marker.
+    /// The number of a marker.
     Marker(MarkerNumber),
-    /// Of a latch.
+    /// The number of a latch.
     Latch(LatchNumber),
 }
 
@@ -138,7 +139,8 @@ pub enum Stop {
     Attempted(LatchNumber),
     /// The stop was prepared with a signature by this key.
     Prepared(TransactionId, PublicKey),
-    /// The stop's marker: its latch, the epoch that it ends, and whether it rests on no decision.
+    /// The stop's marker: its latch, the epoch that it ends, and whether the marker states that the stop needs
+    /// no decision.
     Committed(LatchNumber, AutonomyEpoch, bool),
     /// This autonomy epoch took effect.
     Published(AutonomyEpoch),
@@ -148,14 +150,14 @@ pub enum Stop {
     Closed(LatchNumber),
 }
 
-/// What the leaves say, in most maps by the position of the leaf.
+/// A summary of the leaves so far. In each map with a `u64` key, that key is the position of the leaf.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     /// Steps of intents towards their effects.
     pub intent_steps: BTreeMap<u64, IntentStep>,
     /// Decisions.
     pub decisions: BTreeMap<u64, DecisionSeen>,
-    /// Whether the genesis has the class "one server". No scenario grows.
+    /// Whether the genesis has the class "one server". This never changes, because no scenario adds servers to it.
     pub is_on_one_server: bool,
     /// Steps of stops.
     pub stops: BTreeMap<u64, Stop>,
@@ -181,9 +183,9 @@ pub struct Journal {
     pub key_roles: BTreeMap<PublicKey, KeyRole>,
     /// By transaction: its intent.
     pub transactions: BTreeMap<TransactionId, IntentDigest>,
-    /// The acts that a stop must prevent.
+    /// The events that permit or advance something, and that a stop must therefore prevent.
     pub acts: Acts,
-    /// What counts as landed.
+    /// The heads of the protected branches, and the commits that were rolled back.
     pub heads: Heads,
     /// Persons and their answers.
     pub persons: Persons,
@@ -199,17 +201,19 @@ pub struct Journal {
     pub revoked: BTreeMap<PublicKey, u64>,
     /// Subjects at their admission.
     pub admitted: BTreeMap<u64, ClientIdentityV1>,
-    /// Each roster, and whether it came with an activation, an act of the root or the return of a node.
+    /// Each new roster. The flag says whether it came with a decision: the activation of an approved change, an
+    /// act of the root, or the return of a node.
     pub rosters: BTreeMap<u64, (RosterV1, bool)>,
     /// Each check that a frozen landing needs, with position and intent.
     pub required_checks: Vec<(u64, SovereignActionIntentV1, CheckV1)>,
-    /// Receipts of named checks, each with its digest as evidence.
+    /// Receipts of named checks, each with the digest by which an intent cites it as evidence.
     pub check_results: BTreeMap<u64, (Digest, GateReceiptV1)>,
-    /// Positions of frozen landings that expect other versions than the blocks have.
+    /// Positions of frozen landings that expect versions of the blocks that differ from the constitution's.
     pub stale_landings: Vec<u64>,
-    /// The versions of the last constitution's blocks, if it has blocks.
+    /// The boundary version and the contract version of the last constitution's blocks. `None` without blocks.
     block_versions: Option<(u64, u64)>,
-    /// The named checks of the last constitution. Every simulated commit touches every block.
+    /// The named checks of the last constitution. Every simulated commit touches every block, so a
+    /// landing needs all checks that cover its branch.
     checks: Vec<CheckV1>,
     /// Position of the last activation.
     activated_at: Option<u64>,
@@ -252,7 +256,7 @@ impl Journal {
                 self.variants.insert(*digest, intent.required_authority_variant);
                 self.landings.extend(landing(intent).map(|it| (*digest, it)));
                 self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
-                self.asked.insert(position, asked(origin));
+                self.asked.insert(position, freeze_request(origin));
             }
             Event::Prepared(id, it) => {
                 self.transactions.insert(*id, it.binding.intent_digest);
@@ -304,12 +308,14 @@ impl Journal {
         self.key_roles.insert(roster.actuator.key, KeyRole::Actuator);
     }
 
+    /// Records activations, admitted subjects and new rosters.
     fn take_members(&mut self, position: u64, event: &Event) {
         let roster = match event {
             Event::Activated(..) => return self.activated_at = Some(position),
             Event::SubjectChanged(it) if it.admission_optional.is_some() => {
                 return drop(self.admitted.insert(position, (**it).clone()));
             }
+            // A decided change of the roster comes directly after the leaf of its activation.
             Event::RosterChanged(it) => ((**it).clone(), self.activated_at == position.checked_sub(1)),
             Event::NodeRejoined(it, _) => ((**it).clone(), true),
             Event::RootActed(it, ..) => (it.roster.clone(), true),
@@ -318,6 +324,7 @@ impl Journal {
         self.rosters.insert(position, roster);
     }
 
+    /// Records the constitution's checks, their results, and the checks that each frozen landing needs.
     fn take_checks(&mut self, position: u64, event: &Event) {
         match event {
             Event::ConstitutionAmended(it) => {
@@ -349,6 +356,7 @@ impl Journal {
     }
 }
 
+/// The node that made a clock reading, and the tick after which it made the reading.
 fn clock_reading(signed: &Envelope) -> Option<(NodeId, TickNumber)> {
     let clock_reading = ClockReadingV1::from_canonical(&signed.body.0).ok()?;
     Some((clock_reading.node_id, clock_reading.previous_tick))
@@ -394,7 +402,7 @@ fn stop_step(event: &Event) -> Option<Stop> {
     })
 }
 
-fn asked(origin: &Origination) -> FreezeRequest {
+fn freeze_request(origin: &Origination) -> FreezeRequest {
     let proposal = ProposalV1::from_canonical(&origin.payload.0);
     let envelope = origin.envelope.open::<CausalEnvelopeV1>().ok();
     let signer_name = envelope.map(|it| it.record().actor_id.clone());
@@ -405,6 +413,7 @@ fn asked(origin: &Origination) -> FreezeRequest {
     }
 }
 
+/// Summarizes a decision. `asked` is the party that had to decide, according to the frozen intent.
 fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> DecisionSeen {
     let quorum = authorized.quorum();
     let quorum_record = quorum.and_then(|it| it.decision.open::<AgentQuorumDecisionV1>().ok());

@@ -1,5 +1,6 @@
 //! `redlatch-sim` runs the real processes in one deterministic simulated world: nodes, verifiers, sentinel,
-//! actuator and gate. Disks, clocks, network and faults follow from one seed. A process runs one seed.
+//! actuator and gate. Disks, clocks, network and faults follow from one seed. Each seed needs its own process of
+//! the simulator. A *scenario* sets up the world and drives it. The *parties* are the processes other than the nodes.
 //!
 //! ```text
 //!   seed ─▶ scenario ─▶ world: 3 nodes (redlatch-node over redlatch-raft), faults, workload
@@ -13,7 +14,7 @@
 //!                       trace: equal byte for byte for equal seeds ─▶ timeline: shows it afterwards
 //! ```
 //!
-//! With `--cfg madsim`, the sockets, clocks, tasks and randomness of every crate below come from the seed.
+//! With `--cfg madsim`, the sockets, clocks, tasks and randomness of every crate that it runs come from the seed.
 //! The disk is the product's own simulated storage engine. Messages travel as values. Encoding, TLS and
 //! RocksDB are therefore tested elsewhere.
 //!

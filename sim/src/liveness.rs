@@ -2,8 +2,8 @@
 //! node leads, the cluster accepts a new freeze, every signed RED is latched, and all nodes have applied the
 //! same entries.
 //!
-//! Then this file reads the journals of all nodes, leaf by leaf, for the invariants about the settled run. A
-//! missed deadline is a failure; nothing waits longer.
+//! Then this file reads the journals of all nodes, leaf by leaf, for the invariants that compare them.
+//! The run has then *settled*. A missed deadline fails the run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ use crate::trace::Who;
 use crate::workload::Workload;
 use crate::world::{Failure, World};
 
-/// The deadline for each of these events.
+/// How long `settle` waits for each of its conditions.
 pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ends every fault and waits until the cluster serves and all nodes agree. The nodes in `without` stay down.
@@ -67,7 +67,7 @@ fn all_nodes_run(world: &World, members: &[u64]) -> Option<()> {
     members.iter().all(|node| world.seat(*node).raft().is_some()).then_some(())
 }
 
-/// Whether all members have applied the last entry of the leader's log and hold every leaf.
+/// Returns `Some` once all members have applied the last entry of the leader's log and hold every leaf.
 fn all_nodes_agree(world: &World, members: &[u64]) -> Option<()> {
     let (_, leader) = world.leader()?;
     let last = leader.metrics().last_log_index;
@@ -102,10 +102,10 @@ pub(crate) fn all_leaves(raft: &Raft) -> Result<Vec<Vec<u8>>, StorageFault> {
     let size = raft.applied_position().size;
     let mut leaves: Vec<Vec<u8>> = Vec::new();
     loop {
-        let more = raft.leaves(leaves.len() as u64, size)?;
-        if more.is_empty() {
+        let batch = raft.leaves(leaves.len() as u64, size)?;
+        if batch.is_empty() {
             return Ok(leaves);
         }
-        leaves.extend(more);
+        leaves.extend(batch);
     }
 }

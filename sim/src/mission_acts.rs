@@ -1,4 +1,5 @@
-//! What agents, a runner, a person and an operator do for missions. Each act follows from the present state, so any
+//! Builds the commands that simulated agents, a runner, a person and an operator send for missions. The workload calls
+//! `next_mission_act` repeatedly, and sends what it returns. Each *act* follows from the present state alone, so any
 //! session of an agent can continue the work.
 //!
 //! ```text
@@ -7,7 +8,8 @@
 //!                                                     operator: confirm the record ◀── agent: complete ◀┘
 //! ```
 //!
-//! All signatures are real. This file sends nothing.
+//! Each step has a *contract*, which says what must be proven. A *readback* is a proof in which the runner reads what
+//! the agent has claimed. A *branch* is an extra step. All signatures are real.
 
 use redlatch_journal::Authority;
 use redlatch_journal::mission::{Mission, Position};
@@ -26,11 +28,11 @@ const LIVE: usize = 2;
 pub const BRANCHES: u64 = 4;
 /// After this time an agent proposes a landing again.
 const LANDING_TIMEOUT_MS: u64 = 10_000;
-/// In how many of a hundred commands an agent names an old head.
+/// The percentage of commands in which an agent names an outdated head of its mission.
 const OLD_HEADS_PERCENT: u64 = 5;
-/// In how many of a hundred acts a person confirms a mission that has not proven its readiness.
+/// The chance in percent that a person tries to confirm a mission that has not proven its readiness.
 const EARLY_CONFIRMATIONS_PERCENT: u64 = 50;
-/// In how many of a hundred acts the operator confirms a new record of an ended mission.
+/// The chance in percent that the operator confirms that people can read the records of the ended missions.
 const RECORDS_PERCENT: u64 = 30;
 
 /// The next act for a mission.
@@ -51,11 +53,11 @@ struct Work<'a> {
 }
 
 impl Organism {
-    /// The next act for any mission. `None` if the journal or another party has to act first, or if this many
-    /// missions have ended.
-    pub fn next_mission_act(&self, state: &Authority, missions: u64, rng: &mut Rng) -> Option<MissionAct> {
-        let known = state.missions.as_ref();
-        let unrecorded = known.filter(|it| it.ended() > it.recorded);
+    /// The next act for any mission. `None` if the journal or another party has to act first, or if all
+    /// missions have ended. No more than `missions_max` missions are proposed.
+    pub fn next_mission_act(&self, state: &Authority, missions_max: u64, rng: &mut Rng) -> Option<MissionAct> {
+        let all_missions = state.missions.as_ref();
+        let unrecorded = all_missions.filter(|it| it.ended() > it.recorded);
         if let Some(missions) = unrecorded
             && rng.percent(RECORDS_PERCENT)
         {
@@ -66,10 +68,10 @@ impl Organism {
             };
             return Some(self.command(state, (OFFICER, ActorKind::Operator), &command, rng));
         }
-        let last = known.map_or(MissionNumber(0), |it| it.last);
-        let live = known.into_iter().flat_map(|it| &it.live);
+        let last = all_missions.map_or(MissionNumber(0), |it| it.last);
+        let live = all_missions.into_iter().flat_map(|it| &it.live);
         let live: Vec<Work<'_>> = live.map(|(number, mission)| Work { state, number: *number, mission }).collect();
-        if live.len() < LIVE && last.0 < missions {
+        if live.len() < LIVE && last.0 < missions_max {
             let command = MissionCommandV1 {
                 mission: last.next(),
                 head: 0,
@@ -98,6 +100,7 @@ impl Organism {
             };
             return Some(self.act(work, MissionActV1::Ready(readiness), rng));
         }
+        // A confirmed mission only waits for the slot.
         if !work.mission.confirmed_by.is_empty() {
             return None;
         }
@@ -121,6 +124,7 @@ impl Organism {
     /// The next act for the mission that has the slot.
     fn work(&self, work: Work<'_>, rng: &mut Rng) -> Option<MissionAct> {
         let position = work.mission.path.last()?;
+        // The journal advances a proven step or branch by itself.
         if position.proof.is_some() {
             return None;
         }
@@ -143,7 +147,8 @@ impl Organism {
         }
     }
 
-    /// Completes the mission, or first parks an open branch. The journal refuses success over an open branch.
+    /// Completes the mission, or first parks an open branch. Half of the time it tries to complete the
+    /// mission despite an open branch, which the journal must refuse.
     fn finish(&self, work: Work<'_>, rng: &mut Rng) -> MissionAct {
         let open = work.mission.branches.keys().next().copied();
         let act = match open {
@@ -156,8 +161,8 @@ impl Organism {
     /// The next landing for the current step or branch. `None` while an earlier one may still take effect.
     fn land_for_mission(&self, work: Work<'_>, position: &Position, rng: &mut Rng) -> Option<MissionAct> {
         let (state, now) = (work.state, work.state.clock.state_time);
-        let tried = position.landing.and_then(|it| state.intents.get(&it));
-        if tried.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
+        let earlier_landing = position.landing.and_then(|it| state.intents.get(&it));
+        if earlier_landing.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
             return None;
         }
         let resource = GitRef { repository: name(REPOSITORY), reference: reference(work.number) };
@@ -177,7 +182,8 @@ impl Organism {
         Some(MissionAct::Land(self.propose(agent, now, key, &proposal)))
     }
 
-    /// The runner's evidence that the current contract is fulfilled.
+    /// The runner's evidence that the current contract is fulfilled. The full contract is rebuilt from its digest, by a
+    /// search among the contracts that this file generates.
     fn read_back(&self, work: Work<'_>, contract: Digest) -> Option<MissionAct> {
         let branches = (1..=BRANCHES).map(|number| branch(work.number, number).contract);
         let steps = brief(work.number).steps.into_iter();
@@ -203,7 +209,7 @@ impl Organism {
         Some(MissionAct::Send(RawCommand::VerifyMission(Box::new(reading))))
     }
 
-    /// The person's answer to the question of now.
+    /// The person's answer to the mission's current question.
     fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<MissionAct> {
         let governance = work.state.governance.as_ref()?;
         let question = work.mission.question(&decision)?;
@@ -215,7 +221,8 @@ impl Organism {
         Some(MissionAct::Send(command))
     }
 
-    /// An act of the mission's agent. An agent that has lost its context sometimes names an old head.
+    /// An act of the mission's agent. It sometimes names an outdated head, as an agent would that has lost its
+    /// context.
     fn act(&self, work: Work<'_>, act: MissionActV1, rng: &mut Rng) -> MissionAct {
         let command = MissionCommandV1 {
             mission: work.number,
@@ -260,7 +267,8 @@ fn name(text: &str) -> Name {
     Name::new(text).expect("a constant name is valid")
 }
 
-/// A tool that must be there, a landing, a readback, a person's judgement, and a reset.
+/// The brief of a simulated mission. Its five steps are: a readiness test for a tool, a landing, a readback, a person's
+/// judgement, and a reset step.
 pub(crate) fn brief(mission: MissionNumber) -> BriefV1 {
     let reference = reference(mission);
     BriefV1 {

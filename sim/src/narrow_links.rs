@@ -1,7 +1,8 @@
-//! Narrow links: a node behind 5 Mbit/s and a round trip of 150 ms.
+//! The fault of a narrow link: a node's connection is limited to 5 Mbit/s, with a round trip of 150 ms.
 //!
-//! The simulated network delivers a message of any size equally fast. Here each request from or to such a node takes
-//! the round trip, and the time for its entries or its part of a snapshot. Requests do not compete for the link.
+//! The simulated network delivers a message of any size equally fast. This file adds a delay to each request from or
+//! to such a node: the round trip, plus the time to transfer the request's log entries or its part of a snapshot.
+//! Requests do not compete for the link.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -47,7 +48,7 @@ impl NarrowLinks {
     }
 }
 
-/// The size of a message that can be large, or else 0.
+/// The size of the entries in an append, or of the data in a snapshot part. Every other message counts as 0 bytes.
 fn bytes(message: &dyn Any) -> usize {
     let entries = |it: &v1::AppendRequest| it.entries.iter().map(Vec::len).sum();
     let data = |it: &v1::SnapshotPart| it.data.len();

@@ -1,9 +1,10 @@
-//! What clients and the sentinel were promised.
+//! The oracle: a record of the answers that clients and the sentinel got from the nodes. The workload fills it, and
+//! invariants compare it with the journal. A command is identified by its *key*, the event id.
 //!
-//! An *accepted* answer must be true in every node's journal for ever. An answer that *nothing happened*
-//! (refused, unavailable, too busy) must be true as well. After any other error the outcome is **unknown**:
-//! the command may take effect, now or later, so the oracle concludes nothing. An oracle that took it for
-//! absent would report a false violation at the first lost answer.
+//! An *accepted* command must stay in every node's journal for ever. An answer that *nothing happened*
+//! (refused, unavailable, too busy) must be true too, so that command must leave no leaf. After any other error the
+//! outcome is **unknown**: the command may take effect, now or later, so the oracle concludes nothing. If it assumed
+//! that such a command had no effect, it would report a false violation at the first lost answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +71,7 @@ impl Promises {
         self.without_effect.remove(&key);
     }
 
-    /// Records that nothing happened.
+    /// Records that nothing happened, unless an earlier attempt with the same key has an unknown outcome.
     pub fn nothing_happened(&mut self, key: EventId) {
         if !self.unknown.contains(&key) {
             self.without_effect.insert(key);

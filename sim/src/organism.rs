@@ -3,7 +3,8 @@
 //! clients.
 //!
 //! All signatures are real. The quorum's group key is a single Ed25519 key here, because the journal sees a
-//! group signature as an ordinary Ed25519 signature (RFC 9591). This file sends nothing.
+//! group signature as an ordinary Ed25519 signature (RFC 9591). This file only builds commands. Scenarios
+//! and the workload send them, often in place of a party whose process does not run.
 
 mod outbox;
 
@@ -129,12 +130,12 @@ impl Organism {
         Organism { seed, genesis, sealed, epoch }
     }
 
-    /// The organism with its epoch in force, in which everybody signs.
+    /// The scope of every signature: the organism, and the organism epoch in force. It is not the scope of a stop.
     pub fn scope(&self) -> Scope {
         Scope { organism_epoch: self.epoch.load(Ordering::Relaxed), ..self.genesis.scope() }
     }
 
-    /// From now on everybody signs in this organism epoch.
+    /// Makes all later signatures use this organism epoch.
     pub fn begin_epoch(&self, epoch: u64) {
         self.epoch.store(epoch, Ordering::Relaxed);
     }
@@ -160,7 +161,7 @@ impl Organism {
         RosterNode { seat: Seat::Learner, ..roster_node(self.seed, node) }
     }
 
-    /// The signing key of a verifier, the sentinel or the actuator.
+    /// The signing key of the party or subject with this name.
     pub fn party_key(&self, name: &str) -> SigningKey {
         self.seed.key(name)
     }
@@ -197,17 +198,17 @@ impl Organism {
 
     /// The command by which all four verifiers confirm the quorum's first key.
     pub fn key_confirmations(&self) -> RawCommand {
-        self.confirmed(RosterEpoch(1), KeyEpoch(1))
+        self.activate_key_command(RosterEpoch(1), KeyEpoch(1))
     }
 
-    /// The command by which they confirm the next key. `None` before the genesis is applied.
+    /// The command by which all four verifiers confirm the quorum's next key. `None` before the genesis is applied.
     pub fn next_key(&self, authority: &Authority) -> Option<RawCommand> {
         let governance = authority.governance.as_ref()?;
         let next = governance.last_key_epoch.next();
-        Some(self.confirmed(governance.roster.roster_epoch, next))
+        Some(self.activate_key_command(governance.roster.roster_epoch, next))
     }
 
-    fn confirmed(&self, roster_epoch: RosterEpoch, quorum_key_epoch: KeyEpoch) -> RawCommand {
+    fn activate_key_command(&self, roster_epoch: RosterEpoch, quorum_key_epoch: KeyEpoch) -> RawCommand {
         let confirm = |(name, _): &(&str, &str)| {
             let record = KeyConfirmationV1 {
                 verifier_id: parse_name(name),
@@ -222,7 +223,7 @@ impl Organism {
         RawCommand::ActivateQuorumKey(VERIFIERS.iter().map(confirm).collect())
     }
 
-    /// The next tick, with clock readings that were made for the previous tick.
+    /// An invalid command for the next tick: its clock readings were made for the previous tick.
     pub fn stale_tick(&self, authority: &Authority) -> RawCommand {
         let clock = &authority.clock;
         let read = |node| {
@@ -238,7 +239,7 @@ impl Organism {
         RawCommand::Tick(clock.tick.next(), self.nodes().map(read).collect())
     }
 
-    /// The sentinel's test pulse, which the actuator has confirmed. It proves the stop path.
+    /// The sentinel's test pulse, which the actuator has confirmed. It proves that a RED would reach the actuator.
     pub fn prove_stop_path(&self, authority: &Authority) -> RawCommand {
         let scope = self.scope();
         let state_time = authority.clock.state_time;
@@ -249,7 +250,7 @@ impl Organism {
         RawCommand::ProveStopPath(pulse, heard)
     }
 
-    /// The statements of all nodes that they support the highest feature level that the services serve.
+    /// The command that raises the feature level to `SERVED_LEVEL`, with each node's statement that it supports it.
     pub fn raise_level(&self) -> RawCommand {
         let support = |node| {
             let record = FeatureSupportV1 {
@@ -328,7 +329,7 @@ impl Organism {
         self.claim_as(GATE, claim)
     }
 
-    /// The claim of any executor.
+    /// Like `claim`, but signed by `executor`.
     pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaimV1) -> RawCommand {
         RawCommand::ClaimEffect(Envelope::seal(self.scope(), &self.seed.key(executor), claim))
     }
@@ -338,7 +339,7 @@ impl Organism {
         self.report_as(GATE, claim, marker, head)
     }
 
-    /// The report of any executor.
+    /// Like `report`, but signed by `executor`.
     pub(crate) fn report_as(
         &self,
         executor: &str,
@@ -454,7 +455,7 @@ impl Organism {
         self.decision_with_sheet(authority, intent, green, votes, sheet)
     }
 
-    /// The quorum's decision on these votes with any seal sheet.
+    /// The quorum's decision on these votes with the given seal sheet, which need not match the votes.
     pub fn decision_with_sheet(
         &self,
         authority: &Authority,
@@ -502,7 +503,7 @@ fn subject(seed: Seed, name: &str, actor_kind: ActorKind) -> Subject {
 
 /// A person's authenticator with this signature counter.
 pub(crate) fn authenticator(seed: Seed, person: &str, counter: u32) -> SoftAuthenticator {
-    // Another name for the first authenticator would change the runs of all seeds.
+    // The secret of `PERSON` has a label without the name. A different label would change the runs of all seeds.
     let secret = match person {
         PERSON => seed.bytes("authenticator").0,
         _ => seed.bytes(&format!("authenticator of {person}")).0,
@@ -573,6 +574,7 @@ fn green(
     }
 }
 
+/// The unsigned record of the quorum's decision on these votes. The first three approving verifiers are its signers.
 fn decision(
     governance: &Governance,
     intent: &SovereignActionIntentV1,

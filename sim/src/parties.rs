@@ -1,13 +1,14 @@
-//! The processes outside the cluster: four verifiers, the sentinel, the actuator and the gate. All but the
-//! gate run the product's whole process. [`crate::gate`] simulates the host of the gate. Each process has a
-//! disk that outlives it.
+//! Runs the *parties* and carries out their faults. The parties are the processes other than the nodes: four verifiers,
+//! the sentinel, the actuator and the gate. All but the gate run the product's whole process. [`crate::gate`]
+//! simulates the host of the gate. Each process has a disk that outlives it.
 //!
 //! ```text
 //!   va 10.0.2.1   vb 10.0.2.2   vc 10.0.2.3   vd 10.0.2.4      sentinel 10.0.3.1     actuator 10.0.3.2     gate 10.0.4.1
 //!   disk ──start──▶ VerifierProcess │ SentinelProcess │ ActuatorProcess ─▶ exit, with its reason
 //! ```
 //!
-//! The evaluators approve everything, because their evidence is not simulated. Only a built commit can be wrong.
+//! The evaluators approve everything, because their evidence is not simulated. The one exception is a commit that the
+//! landing queue has built: verifiers build it again, and reject it if it differs.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -48,7 +49,7 @@ use crate::world::World;
 
 /// The sentinel's address.
 pub const SENTINEL_ADDRESS: &str = "10.0.3.1:7600";
-/// Where the actuator takes REDs.
+/// Where the actuator receives REDs.
 const RED_LINE: &str = "10.0.3.2:7700";
 /// Where the actuator tells the gate which scopes it holds.
 pub(crate) const HOLD_LINE: &str = "10.0.3.2:7701";
@@ -110,6 +111,7 @@ struct PartyHost {
 struct ProcessState {
     is_up: bool,
     readiness: Option<Readiness>,
+    /// Why the last process exited by itself, if it did.
     exit: Option<String>,
 }
 
@@ -142,6 +144,7 @@ fn verifier_addresses_without(excluded: &str) -> BTreeMap<String, String> {
     names.map(|name| (name.to_owned(), verifier_address(name))).collect()
 }
 
+/// The nodes' addresses for clients, by name.
 pub(crate) fn nodes(organism: &Organism) -> BTreeMap<String, String> {
     organism.nodes().map(|node| (node_name(node), clients_address(node))).collect()
 }
@@ -284,7 +287,7 @@ impl Parties {
         Handle::current().get_node(self.id(who)).expect("each party has a machine").spawn(task);
     }
 
-    /// Number of commits that a party's disk has synced.
+    /// Number of store transactions (*commits*) that a party's disk has synced.
     pub fn syncs(&self, who: Party) -> usize {
         self.host(who).disk().syncs()
     }
@@ -328,7 +331,7 @@ impl Parties {
         self.clog(other, one);
     }
 
-    /// Drops all messages from the first to the second.
+    /// Drops all messages from the first end to the second end.
     fn clog(&self, (from, sender): End, (to, receiver): End) {
         NetSim::current().clog_link(sender, receiver);
         self.stage.note(to, What::deaf(from));
@@ -377,12 +380,12 @@ fn create_host(stage: &Stage, who: &'static str, kind: PartyKind, address: &str)
         gate: GateHost::new(stage),
         inner: Mutex::new(ProcessState::starting()),
     });
-    let own_host = Arc::clone(&host);
+    let host_for_process = Arc::clone(&host);
     let handle = Handle::current()
         .create_node()
         .name(who)
         .ip(socket(address).ip())
-        .init(move || Arc::clone(&own_host).run_process())
+        .init(move || Arc::clone(&host_for_process).run_process())
         .build();
     (host, handle)
 }
@@ -408,7 +411,8 @@ impl PartyHost {
         self.installation().server
     }
 
-    /// The record of the run gets nothing from the disk of a replaced server.
+    /// Wraps a store so that its writes are recorded in the run's history. A replaced server records into a throwaway
+    /// history instead, so the invariants do not see its disk.
     fn recorded(&self, store: SimStore) -> RecordedStore {
         let mut stage = self.stage.clone();
         if self.installation().is_replaced {
@@ -529,7 +533,7 @@ impl PartyHost {
     }
 }
 
-/// The build and the policy that the roster pins.
+/// What a simulated party reports about itself: exactly the builds and the policy that the roster pins.
 fn runs_as(party: &PinnedParty) -> ReportedPins {
     ReportedPins { build: Digest::ZERO, builds: party.builds_digest, policy: party.policy_digest }
 }

@@ -1,8 +1,8 @@
 //! Faults of verifiers, sentinel, actuator and gate. They are drawn from the seed, written into the trace and
 //! carried out by [`crate::parties`].
 //!
-//! [`crate::faults`] has the faults of nodes. This random mix restores no old disk image: a party that
-//! notices one does not come back, so separate scenarios cover that.
+//! [`crate::faults`] has the faults of nodes. The random mix in this file never restores an old disk image,
+//! because a party that detects such an image stays down. Separate scenarios cover that fault.
 
 use std::fmt;
 
@@ -33,7 +33,7 @@ pub enum PartyFault {
     CutFromParty(Party, Party),
     /// Drops messages from this node to the party. The other direction works.
     OneWay(Party, u64),
-    /// Calls of the first to the second get no answer and no error until the caller notices.
+    /// Calls from the first process to the second process get no answer and no error until the caller notices.
     HalfOpen(Who, Who),
     /// Repairs all links of parties.
     Heal,
@@ -139,12 +139,12 @@ const WEIGHTS: [(u64, Make); 15] = [
 /// Draws the next fault in a world with these nodes.
 pub fn draw(rng: &mut Rng, nodes: Nodes) -> PartyFault {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
-    let mut left = rng.below(total);
+    let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
-        if left < weight {
+        if roll < weight {
             return make(rng, nodes);
         }
-        left -= weight;
+        roll -= weight;
     }
     PartyFault::Heal
 }

@@ -1,7 +1,8 @@
-//! What the leaves of the journal say about persons: their keys, their answers, and how each intent ends that
-//! they decide.
+//! Collects what the leaves of the journal say about persons: their keys, their answers, and the end of each intent
+//! that they decide. The invariant `persons_decide` checks these ends.
 //!
-//! This file repeats rules of the journal on purpose and calls none of its code, so that a defect there shows.
+//! This file repeats rules of the journal on purpose and calls none of its code, so that a defect in that code is
+//! detected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use redlatch_types::limits::{APPROVAL_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActionClass, HumanKeyV1, Owned, OwnerRule, Owners, ResourceRef};
 use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
-/// How an intent ended that persons had to decide.
+/// The end of an intent that persons had to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
     /// The intent.
@@ -26,7 +27,8 @@ pub struct Ending {
     pub eligible: BTreeSet<SubjectId>,
     /// The number of persons who must approve.
     pub required: u64,
-    /// The groups that must approve too. They follow from the constitution, and not from the notes of the intent.
+    /// The groups of owners that must approve too. They are derived from the constitution, and not from the intent's
+    /// notes.
     pub owners: Vec<Owners>,
 }
 
@@ -34,14 +36,16 @@ pub struct Ending {
 #[derive(Clone, Debug, Default)]
 pub struct Persons {
     feature_level: u64,
+    /// The number of approvals that the constitution requires.
     required: u64,
     keys: BTreeMap<HumanKeyId, HumanKeyV1>,
     scopes: BTreeMap<SubjectId, Vec<Name>>,
     owner_rules: Vec<OwnerRule>,
     /// By intent: its action, its resource and the subjects that it names.
     intents: BTreeMap<IntentDigest, (ActionClass, ResourceRef, BTreeSet<SubjectId>)>,
+    /// By intent and person: whether the person's last answer was an approval.
     answers: BTreeMap<IntentDigest, BTreeMap<SubjectId, bool>>,
-    /// By intent of an approved change: the review whose answers decide it.
+    /// By intent that uses the approvals of a review in the landing queue: that review.
     reviews: BTreeMap<IntentDigest, IntentDigest>,
     /// By position: the ends of intents. Below [`APPROVAL_LEVEL`] there are none, because the journal records no
     /// answers.
@@ -96,10 +100,12 @@ impl Persons {
         if self.feature_level < APPROVAL_LEVEL {
             return;
         }
+        // If the intent uses a review, the persons have answered that review.
+        let answered_intent = self.reviews.get(&intent).unwrap_or(&intent);
         let ending = Ending {
             intent,
             is_approved: counted.is_some(),
-            last_answers: self.answers.get(self.reviews.get(&intent).unwrap_or(&intent)).cloned().unwrap_or_default(),
+            last_answers: self.answers.get(answered_intent).cloned().unwrap_or_default(),
             counted: counted.unwrap_or_default(),
             eligible: self.eligible(intent),
             required: self.required,
@@ -123,7 +129,8 @@ impl Persons {
         usable.map(|key| key.subject_id.clone()).filter(is_in_scope).collect()
     }
 
-    /// The owners of a call's resource. No scenario has other rules.
+    /// The groups that own the resource of a guarded call. Empty for a landing, because no scenario has owner rules for
+    /// anything but calls.
     fn owners(&self, intent: IntentDigest) -> Vec<Owners> {
         let Some((_, ResourceRef::External(resource), _)) = self.intents.get(&intent) else {
             return Vec::new();

@@ -1,11 +1,14 @@
-//! Planted faults: defects that a run switches on on purpose. Each row names the scenario that provokes the
-//! defect and the invariant that must find it. `make docs` writes this table into `docs/internals/mutants.md`.
+//! Planted faults: deliberate defects that a run can switch on, to prove that the invariants detect them. Each row of
+//! the table below names the scenario that provokes the defect and the invariant that must find it.
+//! `make docs` writes this table into `docs/internals/mutants.md`.
 //!
 //! ```text
 //!   a disk breaks a promise     in crate::disk for nodes, in this file for other processes
 //!   a check is switched off     the list in that crate's planted.rs; no shipped binary has the switch
 //!   an answer is forged         a status without a read point
 //! ```
+//!
+//! A *read point* is a log position that a majority has just confirmed. A node that answers without one may be behind.
 //!
 //! Every invariant appears here at least once. An invariant that has never failed might be unable to fail.
 
@@ -320,7 +323,7 @@ planted! {
         "stop_path_lost" => "reds_outlive_the_sentinel";
 }
 
-/// Defects that break no invariant, and stall an organism. The scenario itself must fail with each of them.
+/// Defects that violate no invariant, but stall the organism. With such a defect, its scenario must fail by itself.
 pub const STALLING: [Planted; 4] = [
     stalling(
         Plant::Node(Node::SlowAppendsRepeated),
@@ -358,7 +361,7 @@ pub fn find(name: &str) -> Option<&'static Planted> {
 }
 
 impl Plant {
-    /// The promise that the disks of nodes break.
+    /// The bug that this defect puts into the nodes' disks. `DiskBug::None` for any other kind of defect.
     pub fn disk_bug(self) -> DiskBug {
         match self {
             Plant::Disk(disk_bug) => disk_bug,

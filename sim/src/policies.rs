@@ -1,5 +1,6 @@
-//! Routine changes, which a policy decides: the clause of the constitution that allows them, and the receipts
-//! of the runner that the clause names.
+//! Builds the records for *routine changes*: landings on certain branches that a policy clause approves without a vote.
+//! These records are the clause of the constitution, and the receipts of the runner that the clause names. A *gate*
+//! here is a named test, not the git gate.
 
 use redlatch_types::records::{
     ActionClass, GateFindingsV1, GateReceiptV1, GateVerdict, PolicyClauseV1, ResourceScope, RiskClass, Text,

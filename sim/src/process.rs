@@ -1,5 +1,6 @@
-//! One simulated node: a seat, which is the node's machine with its disk and its settings, and the product's
-//! node process that runs there. The seat outlives the process.
+//! Runs one simulated node. Its *seat* is the node's machine, with its disk and its settings. The product's node
+//! process runs there, and the seat outlives the process. This file also has the *stage*: what all processes of a run
+//! share.
 //!
 //! ```text
 //!   disk, clock, crash trap   ──start─▶ RecordedEngine ─▶ NodeProcess ─▶ exit, with its reason
@@ -116,7 +117,7 @@ pub struct Seat {
     stage: Stage,
     /// Whether the node may rejoin as a learner after its disk lost data.
     may_rejoin: AtomicBool,
-    /// The setting `quarantine`.
+    /// Whether the node's setting `quarantine` is on.
     has_quarantine: AtomicBool,
     /// The feature level of the installed build.
     build: AtomicU64,
@@ -129,7 +130,7 @@ struct SeatState {
     disk: SimDisk,
     /// Whether the disk has the store of an earlier history of the journal.
     is_outdated: bool,
-    /// The mark of a quarantine.
+    /// The bad data that an earlier process has found. While this is set, the node starts in quarantine.
     finding: Option<Finding>,
     raft: Option<Raft>,
     exit: Option<String>,
@@ -178,7 +179,8 @@ impl Seat {
         (inner.disk, inner.is_outdated, inner.finding) = (disk, is_outdated, None);
     }
 
-    /// The stage for the next process. The record of the run gets nothing from an outdated store.
+    /// The stage for the next process. If the store is outdated, this stage has a throwaway history, so the invariants
+    /// do not see what the store contains.
     fn stage_for_disk(&self) -> Stage {
         let mut stage = self.stage.clone();
         if self.lock().is_outdated {
@@ -207,7 +209,7 @@ impl Seat {
         self.may_rejoin.store(true, Ordering::Relaxed);
     }
 
-    /// From now on, a process that finds bad data leaves a mark, and the next one runs in quarantine.
+    /// From now on, a process that finds bad data records its finding, and the next process runs in quarantine.
     pub fn enable_quarantine(&self) {
         self.has_quarantine.store(true, Ordering::Relaxed);
     }
@@ -268,7 +270,8 @@ impl Seat {
         process.run(std::future::pending()).await
     }
 
-    /// Waits for an operator, and then prepares the store as a real node does.
+    /// Waits until an operator ends the quarantine. Then marks the store as a real node does, so that the node rejoins
+    /// as a learner at its next start. A damaged store is first replaced by an empty one.
     async fn run_in_quarantine(&self, finding: &Finding) -> Result<(), StartFailure> {
         let credentials = credentials(&self.stage.organism, Role::Node, &node_name(self.id));
         let address = socket(&clients_address(self.id));
@@ -287,7 +290,8 @@ impl Seat {
         let organism = &stage.organism;
         let engine = RecordedEngine::open(&self.disk(), self.id, stage, &self.crash_trap, self.disk_bug)
             .map_err(|fault| StartFailure::Raft(fault.into()))?;
-        // Without admissions the configuration lists all addresses. The roster decides which nodes are called.
+        // Below `ADMISSION_LEVEL`, the configuration must list the address of every node that may ever join. The roster
+        // decides which of these nodes are called.
         let has_admissions = organism.genesis.feature_level >= ADMISSION_LEVEL;
         let configured = if has_admissions { organism.nodes() } else { SEATS };
         let others = configured.filter(|node| *node != self.id);
@@ -298,6 +302,7 @@ impl Seat {
             genesis: organism.sealed.clone(),
             keys: organism.node_keys(self.id),
             bundle_digest: None,
+            // Only a node that joins later is told its number. 0 means that the genesis names the node.
             number: if organism.nodes().contains(&self.id) { 0 } else { self.id },
             rejoin: self.may_rejoin.load(Ordering::Relaxed),
             credentials: credentials(organism, Role::Node, &node_name(self.id)),
@@ -333,14 +338,14 @@ pub(crate) fn socket(address: &str) -> SocketAddr {
 /// Records when a node gains or loses leadership, until its process ends.
 async fn observe(stage: Stage, node: u64, raft: Raft) {
     let mut applied_positions = raft.watch_applied_position();
-    let mut led = None;
+    let mut recorded_term = None;
     loop {
         applied_positions.borrow_and_update();
         let metrics = raft.metrics();
-        let leads = (metrics.role == RaftRole::Leader).then_some(metrics.term);
-        if leads != led {
-            led = leads;
-            let what = if let Some(term) = leads {
+        let leading_term = (metrics.role == RaftRole::Leader).then_some(metrics.term);
+        if leading_term != recorded_term {
+            recorded_term = leading_term;
+            let what = if let Some(term) = leading_term {
                 History::observe(&mut stage.history().leaders, term, node, node);
                 What::Leads { term }
             } else {

@@ -112,7 +112,7 @@ impl Store for RecordedStore {
     }
 }
 
-/// One transaction with the records that it writes.
+/// Wraps one transaction, and collects the ballots, heads and HOLD state that the transaction writes.
 struct Recording<'a> {
     view: &'a mut dyn Writer,
     ballots: &'a mut Vec<BallotRecordV1>,
@@ -155,7 +155,7 @@ impl Writer for Recording<'_> {
     fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError> {
         self.view.delete(table, key)?;
         if (table, key) == HOLD {
-            // Without this row the actuator holds everything.
+            // Without this row the actuator holds everything. An empty state is loaded with the same result.
             *self.held = Some(Vec::new());
         }
         Ok(())

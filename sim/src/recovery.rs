@@ -1,5 +1,5 @@
-//! What people need to bring back a lost journal: a backup, and the act of the root that begins the journal's next
-//! history.
+//! Builds the act of the root that recovers a lost journal, for the scenarios that lose the nodes. The act keeps the
+//! leaves of a backup, and begins the journal's next history.
 //!
 //! ```text
 //!   backup: leaves 0…kept ─▶ the state after them ─┐
@@ -17,7 +17,7 @@ use crate::replacement::Server;
 /// What survivors know of a lost journal.
 #[derive(Clone, Debug)]
 pub struct Findings {
-    /// The last state: the revoked subjects and the sentinel's last RED.
+    /// The last known state. The act takes the revoked subjects and the sentinel's last RED from it.
     pub state: Authority,
     /// The last signed head. `None` if no head was signed.
     pub last_head: Option<JournalHeadV1>,
@@ -37,19 +37,19 @@ impl Findings {
     }
 }
 
-/// What people write into the act, and may get wrong.
+/// The values that people enter into the act. A scenario can make them wrong on purpose.
 #[derive(Clone, Copy, Debug)]
 pub struct Draft {
     /// The leaves that the next history keeps.
     pub kept: JournalHeadV1,
-    /// A number that the lost journal has never reached. All numbers go on after it.
+    /// A number that the lost journal has never reached. In the next history, all numbering continues above it.
     pub last_number: u64,
 }
 
 /// The state after these leaves.
 ///
 /// # Errors
-/// [`NotCanonical`] if a leaf is no event.
+/// [`NotCanonical`] if a leaf is not an event.
 pub fn state_after(leaves: &[Vec<u8>]) -> Result<State, NotCanonical> {
     let mut state = State::default();
     for leaf in leaves {
@@ -59,8 +59,8 @@ pub fn state_after(leaves: &[Vec<u8>]) -> Result<State, NotCanonical> {
 }
 
 impl Organism {
-    /// The act of the root by which the journal begins its next history. `state` is the one after the kept leaves.
-    /// `None` if the genesis is not among them.
+    /// The act of the root by which the journal begins its next history. `state` is the state after the kept leaves.
+    /// `None` if those leaves do not include the genesis.
     pub fn recovery_act(&self, state: &State, findings: &Findings, draft: Draft) -> Option<Envelope> {
         let Draft { kept, last_number } = draft;
         let governance = state.authority.governance.as_ref()?;

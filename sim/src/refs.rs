@@ -6,7 +6,7 @@
 //!                                      └─ or the host is killed: then the ref never moves
 //! ```
 //!
-//! This file records every move.
+//! The *host* is the simulated git server. Every move is recorded in the run's history, for the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,13 +45,13 @@ struct RefsState {
 }
 
 impl Refs {
-    /// Whether a check after `since_us` found nothing left to do.
+    /// Whether the gate's last full check was after `since_us`, and found no open claim and no open rollback.
     pub fn are_settled_since(&self, since_us: u64) -> bool {
         let pending_work = self.lock().pending_work;
         pending_work.is_some_and(|(at_us, pending_work)| at_us > since_us && pending_work == PendingWork::default())
     }
 
-    /// Puts the repository on a forge, unless it is there, and reads or changes that forge.
+    /// Reads or changes the state of the forge. The first call puts the repository on a forge.
     pub(crate) fn with_forge<T>(&self, change: impl FnOnce(&mut ForgeState) -> T) -> T {
         change(self.lock().forge.get_or_insert_default())
     }
@@ -113,6 +113,7 @@ impl Remote {
         self.0.refs.lock().pending_work = Some((self.0.now_us(), pending_work));
     }
 
+    /// Moves a ref by compare-and-swap, and records the move. Returns `false` if the ref lacks the expected old value.
     pub(crate) fn move_ref(&self, wanted: &Move, intent: IntentDigest, is_rollback: bool) -> bool {
         let mut inner = self.0.refs.lock();
         let head = inner.heads.entry(wanted.reference.clone()).or_default();

@@ -1,4 +1,7 @@
-//! Acts of the root that replace lost parties, and what the leaves say about them.
+//! The replacement of a lost verifier, sentinel or actuator by an act of the root.
+//!
+//! The first half of this file builds such acts for the scenarios. The second half collects what the journal's leaves
+//! say about them, for the invariants. An act has a *statement*, which names each old key that it replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +18,7 @@ use crate::party_faults::Party;
 pub struct Server {
     /// The party.
     pub party: Party,
-    /// 0 for the server of the founding.
+    /// Numbers the party's servers. The server from the founding has the number 0.
     pub generation: u64,
 }
 
@@ -39,7 +42,7 @@ impl Server {
 }
 
 impl Organism {
-    /// The act that seats these servers on a running journal. `None` before the genesis.
+    /// The act that puts these servers into the roster of a running journal. `None` before the genesis.
     pub fn replacing_act(&self, state: &State, servers: &[Server]) -> Option<RootActV1> {
         let governance = state.authority.governance.as_ref()?;
         let mut act = RootActV1 {
@@ -58,7 +61,8 @@ impl Organism {
         Some(act)
     }
 
-    /// Puts the keys of these servers into an act. It has no admissions, because the simulated world has no TLS.
+    /// Puts the keys of these servers into an act's roster and kernel, and adds the statement. `kept` is the last
+    /// journal head that the act keeps. The new servers get no admissions, because the simulated world has no TLS.
     pub(crate) fn seat_servers(&self, act: &mut RootActV1, kept: JournalHeadV1, servers: &[Server]) {
         let before = act.roster.clone();
         for server in servers {
@@ -87,10 +91,13 @@ impl Organism {
 /// What an act of the root has replaced. It follows from the rosters, and not from the act's statement.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replaced {
+    /// The keys that were in the previous roster, and are not in the act's roster.
     pub(crate) old_keys: BTreeSet<PublicKey>,
     /// The old keys that the statement names.
     pub(crate) stated_keys: BTreeSet<PublicKey>,
+    /// Whether the act replaces a verifier.
     pub(crate) has_verifier: bool,
+    /// Whether the act replaces the sentinel.
     pub(crate) has_sentinel: bool,
 }
 
@@ -98,9 +105,9 @@ pub(crate) struct Replaced {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replacements {
     pub(crate) acts: BTreeMap<u64, Replaced>,
-    /// Each key that has signed a record in the leaf.
+    /// Pairs of a leaf's position and a key that has signed a record in that leaf.
     pub(crate) signers: BTreeSet<(u64, PublicKey)>,
-    /// The activations of the quorum's key.
+    /// The positions at which a new key of the quorum was activated.
     pub(crate) ceremonies: BTreeSet<u64>,
     /// The last roster.
     pub(crate) roster: Option<RosterV1>,
@@ -135,6 +142,7 @@ fn replaced(before: &RosterV1, act: &RootActV1) -> Replaced {
     }
 }
 
+/// The records in an event that a verifier, the sentinel or the actuator has signed.
 fn signed_records(event: &Event) -> Vec<&Envelope> {
     match event {
         Event::Authorized(it) => it.votes().iter().chain([&it.green]).collect(),

@@ -1,4 +1,4 @@
-//! Messages between nodes that arrive a second time, possibly long after messages that were sent later.
+//! The fault in which a message between nodes arrives a second time, possibly long after messages that were sent later.
 //!
 //! ```text
 //!   a leader's appends, a candidate's vote requests ─▶ the last 64 are kept ─▶ arrive again, at any node

@@ -1,4 +1,9 @@
-//! What the leaves of the journal say about landing requests. This file calls none of the queue's rules.
+//! Collects what the leaves of the journal say about landing requests, for the invariants of the landing queue. This
+//! file calls none of the queue's own rules, so that a defect in those rules is detected.
+//!
+//! The git gate builds a request's commit on top of a *base*, which may not have landed yet, and freezes an intent for
+//! it. A *review* is an intent that persons answer, but that is never decided itself. A later intent uses its
+//! approvals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +26,9 @@ pub struct Request {
     pub requested_at: u64,
     /// The subjects that have built it, or have frozen an intent for it.
     pub carriers: BTreeSet<SubjectId>,
-    /// The commit below its last build.
+    /// The commit on top of which it was last built.
     pub base: Option<Bytes>,
-    /// Whether that commit was the head at some time between the build and the end.
+    /// Whether `base` was the head of the branch at some time between that build and the request's end.
     pub has_landed_base: bool,
     /// Position of the first RED in its scope while it was open.
     pub stopped_at: Option<u64>,
@@ -31,7 +36,7 @@ pub struct Request {
     pub end: Option<(u64, RequestEndV1)>,
     /// The request on which it builds.
     pub parent: Option<Digest>,
-    /// Its own lines, as the gate has listed them.
+    /// The lines that it changes, without those of its parent, as the gate has listed them.
     pub lines: Option<ChangedLinesV1>,
     /// Its intents and reviews.
     pub intents: BTreeMap<IntentDigest, Intent>,
@@ -50,7 +55,7 @@ pub struct Intent {
     pub claimed_at: Option<u64>,
     /// Position of the gate's report that the ref has not moved.
     pub failed_at: Option<u64>,
-    /// Whether the request has gone on without it.
+    /// Whether the gate has given up this intent, and the request continues without it.
     pub is_dropped: bool,
 }
 
@@ -61,8 +66,9 @@ pub struct Requests {
     pub by_id: BTreeMap<Digest, Request>,
     /// Number of leaves that have advanced a request.
     pub steps: u64,
+    /// The head of each branch, as the gate reported it after the last landing of a request.
     heads: BTreeMap<GitRef, Bytes>,
-    /// The frozen changes of the organism that an approval may survive.
+    /// The frozen intents of *harmless* changes: changes of the organism that leave the approvals of a review valid.
     harmless_changes: BTreeSet<IntentDigest>,
     /// The numbers of the epochs that such a change has begun.
     harmless_epochs: BTreeSet<u64>,
@@ -82,11 +88,12 @@ fn is_harmless(change: &ActionPayload) -> bool {
 }
 
 impl Request {
-    /// Why it has ended.
+    /// Why the request has ended. `None` while it is open.
     pub fn cause(&self) -> Option<RequestEnd> {
         self.end.as_ref().map(|(_, it)| it.cause)
     }
 
+    /// Whether a stop of this scope covers the request.
     fn is_in(&self, scope: &RedScope) -> bool {
         match scope {
             RedScope::Everything => true,
@@ -100,7 +107,7 @@ impl Request {
 }
 
 impl Requests {
-    /// Records the first leaf that was written at a position.
+    /// Records the first leaf that was written at a position. `intents` has the intent of each transaction.
     pub(crate) fn take(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) {
         match event {
             Event::Frozen(digest, _, record, _) if is_harmless(&record.payload) => {
@@ -134,7 +141,7 @@ impl Requests {
         found.map_or(Ok(()), Err)
     }
 
-    /// `None` if the event advances no request.
+    /// Updates the request that the event belongs to. Returns `None` if the event advances no request.
     fn follow(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) -> Option<()> {
         match event {
             Event::Queue(it, origin) => self.change(position, it.request_id, &it.change, origin.as_deref())?,
@@ -169,6 +176,7 @@ impl Requests {
             Event::EffectReported(id, OutcomeKind::Failed, ..) | Event::EffectResolved(id, OutcomeKind::Failed, _) => {
                 self.intent(intents.get(id)?)?.failed_at = Some(position);
             }
+            // The next two events change nothing here, but count as progress of a request.
             Event::Committed(it) if self.intent(&it.intent_digest).is_some() => {}
             Event::CheckRequested(job, _) if job.requested_optional.is_some() => {}
             _ => return None,

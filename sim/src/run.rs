@@ -33,6 +33,7 @@ pub struct Report {
 /// Runs one scenario on one seed. Call it once per process: a second run in the same process would differ.
 pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> Report {
     let disk_bug = options.plant.map_or(DiskBug::None, Plant::disk_bug);
+    // The planted fault stays active until this guard is dropped.
     let _switched_off = options.plant.map(Plant::switch_off);
     let runtime = Runtime::with_seed_and_config(seed.0, Config::default());
     runtime.block_on(async {

@@ -3,7 +3,7 @@
 //! ```text
 //!   development organism ◀─┬─ demo: runs the tool, and checks each step
 //!                          ├─ chaos: races REDs against landings under faults, and checks the promises
-//!                          └─ bench: makes load through the client, and measures it
+//!                          └─ bench: generates load through the client, and measures it
 //! ```
 //!
 //! No other command may depend on this crate. It must never change a production organism, except by the landings and

@@ -92,8 +92,8 @@ fn show(command: Show) -> Result<(), ShowError> {
         }
         Show::Svg { trace, from, last, to, lanes, calls } => {
             let picture = Picture::of(&read(&trace)?);
-            let last = last.map(|last| picture.end_us.saturating_sub(microseconds(last)));
-            let from_us = last.unwrap_or_else(|| microseconds(from));
+            let last_part_begins_us = last.map(|last| picture.end_us.saturating_sub(microseconds(last)));
+            let from_us = last_part_begins_us.unwrap_or_else(|| microseconds(from));
             let part = svg::Part { from_us, to_us: to.map_or(picture.end_us, microseconds).max(from_us), lanes, calls };
             io::stdout().write_all(svg::draw(&picture, &part).as_bytes())?;
         }
@@ -107,7 +107,7 @@ fn read(path: &Path) -> Result<Vec<Line>, ShowError> {
     line::read(&text).map_err(|source| ShowError::NotATrace { path: path.to_owned(), source })
 }
 
-/// Carries out commands until the input ends.
+/// Reads debugger commands from standard input and carries them out, until the input or the session ends.
 fn step(mut session: Session) -> io::Result<()> {
     let (input, mut output) = (io::stdin(), io::stdout());
     // Only a person needs a prompt. A script gets the same output without it.
@@ -115,10 +115,10 @@ fn step(mut session: Session) -> io::Result<()> {
     write!(output, "{}{prompt}", session.current_line())?;
     output.flush()?;
     for command in input.lock().lines() {
-        let Some(said) = session.take(&command?) else {
+        let Some(answer) = session.take(&command?) else {
             break;
         };
-        write!(output, "{said}{prompt}")?;
+        write!(output, "{answer}{prompt}")?;
         output.flush()?;
     }
     Ok(())

@@ -1,5 +1,6 @@
-//! A second history of the same journal, signed by a hostile leader. It differs from the real history in one
-//! early leaf, or continues it after the journal was lost.
+//! A fork: a second history of the same journal, signed by a hostile leader. Scenarios show it to witnesses and
+//! clients, which must refuse it. A fork either differs from the real history in one early leaf, or continues the old
+//! history after the journal was lost.
 //!
 //! ```text
 //!   the leader's leaves, one of them replaced ─▶ a signed head ─▶ a witness, with a consistency proof
@@ -36,14 +37,15 @@ type Verifier = client_type!(VerifierClient);
 #[derive(Clone)]
 pub struct Fork {
     leaves: Vec<Vec<u8>>,
+    /// The signed head.
     note: Note,
-    /// Number of leaves at which the first proof begins.
+    /// The journal size from which the first consistency proof for a witness begins.
     begin: u64,
 }
 
 impl Fork {
-    /// Builds a history as long as the leader's last head and has these nodes sign it. `None` if there is no
-    /// such head yet.
+    /// Copies the leaves under the leader's last signed head, replaces one of them, and signs the result with the keys
+    /// of `signers`. `None` if the leader has signed no head yet.
     pub fn of(stage: &Stage, raft: &Raft, signers: &BTreeSet<u64>) -> Option<Fork> {
         let head = raft.cosigner().recent(u64::MAX).pop()?;
         let mut leaves = all_leaves(raft).ok()?;
@@ -53,8 +55,8 @@ impl Fork {
         Fork::signed(stage, raft, leaves, head.time_ms, signers)
     }
 
-    /// Continues the leader's own history by one leaf and has these nodes sign it. The first proof begins after
-    /// `begin` leaves.
+    /// Continues the leader's own history by one leaf, and signs the result with the keys of `signers`. The first
+    /// consistency proof for a witness begins after `begin` leaves.
     pub fn continuing(stage: &Stage, raft: &Raft, signers: &BTreeSet<u64>, begin: u64) -> Option<Fork> {
         let head = raft.cosigner().recent(u64::MAX).pop()?;
         let mut leaves = all_leaves(raft).ok()?;
@@ -95,6 +97,7 @@ impl Fork {
         loop {
             let answer = witness.witness(self.request(from)?).await;
             match answer.ok()?.into_inner().result? {
+                // The witness has cosigned a different size last. Ask again, with a proof from that size.
                 Answer::Last(text) if from == self.begin && !text.is_empty() => {
                     let last = Note::parse(&text).ok()?;
                     from = Checkpoint::parse(last.text()).ok()?.size;
@@ -120,6 +123,7 @@ impl Fork {
     }
 }
 
+/// A client for the verifier `to`, with the credentials of `node`.
 fn witness(stage: &Stage, node: u64, to: Party) -> Verifier {
     let organism = &stage.organism;
     let peer = PeerIdentity::new(organism.id(), Role::Verifier, to);

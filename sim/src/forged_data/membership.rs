@@ -1,4 +1,5 @@
-//! Forged memberships that follow from no roster, in an entry of the log.
+//! Forges a Raft log entry that changes the membership, although no roster in the journal has that set of voters. A
+//! hostile leader could send such an entry, and an honest node must reject it.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +19,7 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, voters: BTreeSet<u64>) -> O
     let leader = raft.node_id().0;
     let last = log_id(raft.applied_position().entry?);
     let vote = leaders_vote(&raft);
+    // An encoded entry is its term, its index, its kind and its content.
     let mut entry = [vote.term, last.index + 1].map(u64::to_be_bytes).concat();
     entry.push(KIND_MEMBERSHIP);
     let membership = Membership::new_with_defaults(vec![voters.clone()], voters.clone());

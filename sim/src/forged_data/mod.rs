@@ -1,5 +1,5 @@
 //! Data that a hostile leader forges: signed heads of journals that no node has, and snapshots, memberships and
-//! receipts that rest on them.
+//! receipts that rest on them. Scenarios send this data to honest nodes, witnesses and clients.
 //!
 //! The leader signs with its own keys. In some cases it also has the keys of other nodes.
 
@@ -19,14 +19,15 @@ use redlatch_types::{Digest, merkle};
 use crate::organism::node_name;
 use crate::process::{Raft, Stage};
 
-/// A head with the signatures of these nodes. `None` if there are no signers.
+/// Signs a head with the log key of the first signer, and cosigns it with the keys of all signers. `None` if there are
+/// no signers.
 fn signed(stage: &Stage, raft: &Raft, head: &TreeHead, signers: &BTreeSet<u64>) -> Option<Note> {
     let origin = raft.cosigner().origin();
     let text = Checkpoint { origin, size: head.size, root: head.root };
     let text = text.to_string();
     let time_s = head.state_time_ms / 1_000;
-    let first = stage.organism.node_keys(*signers.first()?);
-    let by_log = SignatureLine::by_log(origin.log_name(), &first.log, &text);
+    let first_signer_keys = stage.organism.node_keys(*signers.first()?);
+    let by_log = SignatureLine::by_log(origin.log_name(), &first_signer_keys.log, &text);
     let mut note = Note::new(text.clone(), by_log).ok()?;
     for node in signers {
         let keys = stage.organism.node_keys(*node);

@@ -1,4 +1,5 @@
-//! Forged snapshots of an entry that no node proposed. Each snapshot is wrong in exactly one thing.
+//! Forged Raft snapshots, which a hostile leader sends to another node. Each snapshot ends with an entry that no node
+//! proposed, and is wrong in exactly one respect. The `StateRoot` leaf of that entry names the entry and its state.
 //!
 //! ```text
 //!   the leader's state ─▶ one entry more, with a StateRoot leaf ─▶ a head, signed ─▶ parts, as a leader sends them
@@ -26,11 +27,11 @@ use crate::trace::Who;
 pub enum Wrong {
     /// Only the leader signed its head, and its state contains no stop.
     Signers,
-    /// Its state differs from the state that the leaf names.
+    /// Its state differs from the state that its `StateRoot` leaf names.
     State,
-    /// Its entry is later than the entry that the leaf names.
+    /// Its entry is later than the entry that its `StateRoot` leaf names.
     Entry,
-    /// Only the leader may vote.
+    /// Its membership has the leader as the only voter.
     Membership,
 }
 
@@ -46,22 +47,23 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, wrong: Wrong) -> Option<boo
     let parts = parts(&stage, &raft, wrong)?;
     let mut client = replayed_messages::client(&stage, leader, to);
     let answer = client.snapshot(futures::stream::iter(parts)).await;
-    let said = answer.as_ref().map_or_else(|it| it.message(), |_| "accepted");
-    let what = format_args!("a snapshot with wrong {wrong:?}: {said}");
+    let outcome = answer.as_ref().map_or_else(|it| it.message(), |_| "accepted");
+    let what = format_args!("a snapshot with wrong {wrong:?}: {outcome}");
     stage.note(Who::Node(to), what);
     Some(answer.is_ok())
 }
 
+/// Builds the messages of a forged snapshot: a header, the data in chunks, and an end mark.
 fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPart>> {
     let leader = raft.node_id().0;
     let mut state = raft.read(State::clone);
-    let alone = BTreeSet::from([leader]);
+    let only_leader = BTreeSet::from([leader]);
     let mut signers: BTreeSet<u64> = stage.organism.nodes().collect();
     let mut members = signers.clone();
     if wrong == Wrong::Signers {
         state.authority.latches.clear();
         state.authority.grounds.clear();
-        signers.clone_from(&alone);
+        signers.clone_from(&only_leader);
     }
     let mut at = EntryId { index: state.log.last.index + 1, ..state.log.last };
     let applied = state.apply(at, &[RawCommand::Checkpoint.to_canonical()]);
@@ -75,11 +77,12 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
         time_ms: head.state_time_ms,
         note: signed(stage, raft, &head, &signers)?,
     };
+    // These forgeries come after the signing, so that the snapshot contradicts its own signed journal.
     match wrong {
         Wrong::Signers => {}
         Wrong::State => state.authority.clock.state_time += 1,
         Wrong::Entry => at.index += 1,
-        Wrong::Membership => members = alone,
+        Wrong::Membership => members = only_leader,
     }
     let bytes = snapshot::encode(state.to_bytes(), leaves.pop()?, hashes, &[], &head);
     let mut membership = Vec::new();

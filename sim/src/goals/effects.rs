@@ -1,4 +1,5 @@
-//! Goals outside the journal: releases, which people decide, and routine changes, which a policy decides.
+//! The goals whose effect is outside the journal: releases, which people decide, and routine changes, which a policy
+//! decides. Each function looks at the present state, and returns the next step towards its goal.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
@@ -11,7 +12,7 @@ use super::{NextStep, terms};
 use crate::organism::{Organism, REPOSITORY};
 use crate::policies::ROUTINE;
 
-/// The next step until a build is in the channel with this number. In FULL_AUTONOMY a release needs a grant
+/// The next step towards publishing a build in the channel with this number. In FULL_AUTONOMY a release needs a grant
 /// that no subject has, so the mode changes first.
 pub(super) fn release(state: &Authority, governance: &Governance, number: u64) -> NextStep {
     let resource = ExternalResource {
@@ -30,7 +31,7 @@ pub(super) fn release(state: &Authority, governance: &Governance, number: u64) -
     NextStep::Change(ActionPayload::ReleasePromote(swap))
 }
 
-/// The next step until a commit is in the routine branch with this number. Before that, the active mode must
+/// The next step towards landing a commit on the routine branch with this number. Before that, the active mode must
 /// let policies decide, and the constitution must have the clause for routine changes.
 pub(super) fn routine(organism: &Organism, state: &Authority, governance: &Governance, number: u64) -> NextStep {
     let resource = GitRef {
@@ -61,7 +62,7 @@ fn current_value(state: &Authority, resource: &ResourceRef) -> Bytes {
     head.unwrap_or_else(|| Bytes(Vec::new()))
 }
 
-/// The id of the object with this number.
+/// Makes up the id of a build or commit. The same kind and number always give the same id.
 fn object_id(kind: &str, number: u64) -> Bytes {
     let digest = Digest::of_parts(&[kind.as_bytes(), &number.to_be_bytes()]);
     Bytes(digest.0[..20].to_vec())

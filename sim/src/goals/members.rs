@@ -1,5 +1,5 @@
 //! Goals about members: a temporary helper, an agent that leaves, a person's second key, and verifiers with
-//! another policy.
+//! another policy. The function for a goal looks at the present state, and returns the next step towards that goal.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
@@ -26,7 +26,7 @@ pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) 
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
 
-/// The next step until an agent's key is revoked.
+/// The next step towards revoking an agent's key.
 pub(super) fn dismissal(governance: &Governance, agent: u64) -> NextStep {
     let Some(enrolled) = governance.enrolled(&subject(&agent_name(agent))) else {
         return NextStep::Done;
@@ -35,7 +35,7 @@ pub(super) fn dismissal(governance: &Governance, agent: u64) -> NextStep {
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
 
-/// The record of a helper, with its key of this number.
+/// The identity record of the helper with this `number`. `key` says which of the helper's keys the record has.
 pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdentityV1 {
     let name = format!("helper-{number}");
     ClientIdentityV1 {
@@ -53,7 +53,7 @@ pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdenti
     }
 }
 
-/// An admission whose enrolment names these keys. The simulated world has no TLS.
+/// An admission whose enrolment names these keys. Its TLS key is empty, because the simulated world has no TLS.
 pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[PublicKey]) -> AdmissionV1 {
     let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
     let enrolment = format!(r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#, keys.join(","));
@@ -69,7 +69,7 @@ pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[Pub
 /// The next step for a person's second authenticator, which is enrolled, replaced and revoked.
 pub(super) fn spare_key(organism: &Organism, governance: &Governance, number: u64) -> NextStep {
     let [first, second] = [1, 2].map(|key| spare_authenticator_key(organism, number, key));
-    // None: not enrolled yet. False: revoked.
+    // Returns `None` if the key is not enrolled yet, and `Some(false)` if it is revoked.
     let is_valid = |key: &HumanKeyV1| {
         let enrolled = governance.human_keys.get(&key.id());
         enrolled.map(|it| it.key.revoked_at_optional.is_none())
@@ -85,12 +85,13 @@ pub(super) fn spare_key(organism: &Organism, governance: &Governance, number: u6
 
 fn spare_authenticator_key(organism: &Organism, number: u64, key: u64) -> HumanKeyV1 {
     let secret = organism.seed.bytes(&format!("spare {number} {key}")).0;
-    let made = SoftAuthenticator::ed_dsa(secret, secret[..16].to_vec(), 0);
-    let enrolled = made.enrolled(subject(PERSON), 0);
+    let authenticator = SoftAuthenticator::ed_dsa(secret, secret[..16].to_vec(), 0);
+    let enrolled = authenticator.enrolled(subject(PERSON), 0);
     enrolled.expect("an Ed25519 key is valid")
 }
 
-/// The next step until the verifiers have this policy and a key for it.
+/// The next step towards giving all verifiers the policy with this number. After that change the quorum has no key, so
+/// the last step activates a new key.
 pub(super) fn verifiers(organism: &Organism, state: &Authority, governance: &Governance, number: u64) -> NextStep {
     let policy_digest = Digest::of_parts(&[b"policy", &number.to_be_bytes()]);
     let seats = &governance.roster.verifiers;

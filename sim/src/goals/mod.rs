@@ -27,9 +27,9 @@ use crate::seed::Rng;
 /// A goal that people have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// Nothing is stopped, and all agents may do again what they were allowed to do before.
+    /// Nothing is stopped, and all agents have their earlier permissions back.
     Reset,
-    /// This release is out. People decide it.
+    /// The release with this number is published. People decide it.
     Release(u64),
     /// This routine change has landed. A policy decides it, once the constitution allows that.
     Routine(u64),
@@ -44,7 +44,7 @@ pub enum Goal {
     Dismiss(u64),
     /// This helper was enrolled, got another key and left.
     Helper(u64),
-    /// The person had this second key, and another key in its place.
+    /// The person has enrolled a second passkey, replaced it, and revoked the replacement.
     SpareKey(u64),
     /// The verifiers have this policy.
     Verifiers(u64),
@@ -119,7 +119,7 @@ impl fmt::Display for Goal {
     }
 }
 
-/// The next step until this many persons must approve a change.
+/// The next step towards a constitution that requires `number` persons to approve a change.
 pub fn require_approvals(state: &Authority, number: u64) -> NextStep {
     let Some(governance) = &state.governance else {
         return NextStep::Wait;
@@ -154,12 +154,12 @@ const WEIGHTS: [(u64, Make); 9] = [
 /// Draws the next goal.
 pub fn draw(rng: &mut Rng) -> Goal {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
-    let mut left = rng.below(total);
+    let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
-        if left < weight {
+        if roll < weight {
             return make(rng);
         }
-        left -= weight;
+        roll -= weight;
     }
     Goal::Reset
 }
@@ -168,8 +168,9 @@ fn agent(rng: &mut Rng) -> u64 {
     rng.between(1, AGENTS + 1)
 }
 
-/// A reset of all grounds, once every stop is complete. `None` if nothing is frozen. A reset gives the
-/// stopped subjects only the lowest tier, so they must be promoted afterwards.
+/// The next step towards ending all stops: wait until every stop is complete, then propose one reset of all grounds.
+/// `None` if nothing is stopped. A reset gives the stopped subjects only the lowest tier, so they must be promoted
+/// afterwards.
 pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
     if state.pending_latches().next().is_some() {
         return Some(NextStep::Wait);

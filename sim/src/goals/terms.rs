@@ -1,4 +1,5 @@
-//! Goals about the terms of work: the mode, the constitution and the grants.
+//! Goals about the terms of work: the mode, the constitution and the grants. The function for a goal looks at the
+//! present state, and returns the next step towards that goal.
 
 use redlatch_journal::authority::Governance;
 use redlatch_types::Digest;
@@ -11,7 +12,7 @@ use super::NextStep;
 use crate::human_decisions::LANDS;
 use crate::organism::{Organism, agent_name};
 
-/// The next step until a mode is active. Before that, the constitution must allow the mode.
+/// The next step towards activating a mode. Before that, the constitution must allow the mode.
 pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
     if governance.epoch.active_mode == mode {
         return NextStep::Done;
@@ -29,7 +30,7 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
     }))
 }
 
-/// The next constitution, with a change.
+/// An amendment that replaces the constitution by its successor, after `change` has edited that successor.
 pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&mut ConstitutionV1)) -> ActionPayload {
     let mut next = governance.constitution.successor();
     next.old_runtime_approval_digest = Digest::ZERO;
@@ -37,33 +38,33 @@ pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&m
     ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution: next }))
 }
 
-/// The next step until an agent may only propose.
+/// The next step towards demoting an agent to tier A1, at which it may only propose.
 pub(super) fn demotion(governance: &Governance, agent: u64) -> NextStep {
-    let high = find_grant(governance, &agent_name(agent)).filter(|it| it.max_tier > Tier::A1);
-    high.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote(it.id(), Tier::A1)))
+    let grant_above_a1 = find_grant(governance, &agent_name(agent)).filter(|it| it.max_tier > Tier::A1);
+    grant_above_a1.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote(it.id(), Tier::A1)))
 }
 
-/// The next step until an agent has no grant.
+/// The next step towards revoking an agent's grant.
 pub(super) fn revocation(governance: &Governance, agent: u64) -> NextStep {
     find_grant(governance, &agent_name(agent)).map_or(NextStep::Done, |it| change_grant(GrantPayload::Revoke(it.id())))
 }
 
-/// The next step until every agent with a grant in the genesis may land changes, unless its key is revoked. Each
-/// change raises one tier, and a new grant begins low.
+/// The next step towards letting every agent land changes that had a grant in the genesis. Agents with a revoked key
+/// are skipped. Each promotion raises a grant by one tier. An agent without a grant gets a new one, at tier A1.
 pub(super) fn promotions(organism: &Organism, governance: &Governance) -> NextStep {
     let grants = organism.genesis.grants.iter();
-    for first in grants.filter(|it| governance.enrolled(&it.subject_id).is_some()) {
-        let grant = match find_grant(governance, first.subject_id.as_str()) {
+    for genesis_grant in grants.filter(|it| governance.enrolled(&it.subject_id).is_some()) {
+        let grant = match find_grant(governance, genesis_grant.subject_id.as_str()) {
             Some(grant) if grant.max_tier >= LANDS => continue,
             Some(grant) => promote(grant, next_tier(grant.max_tier), Some(grant)),
-            None => promote(first, Tier::A1, None),
+            None => promote(genesis_grant, Tier::A1, None),
         };
         return change_grant(GrantPayload::Promote(grant));
     }
     NextStep::Done
 }
 
-/// The next step until a grant has this tier again, after a reset.
+/// The next step towards restoring a grant to `tier`, after a reset has lowered it.
 pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
     if grant.max_tier == tier {
         return NextStep::Done;

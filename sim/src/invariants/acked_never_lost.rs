@@ -1,4 +1,4 @@
-//! `acked_never_lost`: what a client was told is done stays in every node's journal.
+//! `acked_never_lost`: if a command was acknowledged to a client, its leaf stays in every node's journal.
 //!
 //! The check needs a settled run, because a node that is behind may lack the leaf for a time. If the answer
 //! named a position, the leaf must be there.
@@ -22,20 +22,21 @@ fn check(history: &History) -> Result<(), String> {
         let position =
             find_promised_leaf(history, promise).ok_or_else(|| format!("{:?} is in no journal", promise.what))?;
         let leaf = history.leaves.get(&position).and_then(|shown| shown.keys().next());
-        let lacks = history.settled.iter().find(|(_, settled)| {
+        let node_without_leaf = history.settled.iter().find(|(_, settled)| {
             let at = usize::try_from(position).unwrap_or(usize::MAX);
             settled.leaves.get(at) != leaf
         });
-        if let Some((node, _)) = lacks {
+        if let Some((node, _)) = node_without_leaf {
             return Err(format!("node {node} lacks {:?} at {position}", promise.what));
         }
     }
     Ok(())
 }
 
-/// The position of the leaf that keeps a promise.
+/// The position of the leaf that records an acknowledged command. `None` if there is no such leaf, or if it is not at
+/// the position that the answer named.
 fn find_promised_leaf(history: &History, promise: &Acknowledged) -> Option<u64> {
-    let keeps = |fact: &Fact| match (&promise.what, fact) {
+    let fulfils_promise = |fact: &Fact| match (&promise.what, fact) {
         (Promised::Frozen(key, digest), Fact::Frozen { event, intent, .. })
         | (Promised::Withdrawn(key, digest), Fact::Withdrawn { event, intent }) => (key, digest) == (event, intent),
         (Promised::Committed(id), Fact::Positive { step: Step::Committed, transaction, .. }) => {
@@ -45,8 +46,8 @@ fn find_promised_leaf(history: &History, promise: &Acknowledged) -> Option<u64> 
         _ => false,
     };
     match promise.position {
-        Some(position) => history.facts.get(&position).is_some_and(keeps).then_some(position),
-        None => history.facts.iter().find(|(_, fact)| keeps(fact)).map(|(position, _)| *position),
+        Some(position) => history.facts.get(&position).is_some_and(fulfils_promise).then_some(position),
+        None => history.facts.iter().find(|(_, fact)| fulfils_promise(fact)).map(|(position, _)| *position),
     }
 }
 

@@ -1,5 +1,8 @@
 //! `admissions_are_decided`: a party joins or leaves only as persons have decided, and with the key whose fingerprint
 //! they saw.
+//!
+//! One decision about a joining node also permits two later changes of the roster: the node gets its vote, and the node
+//! that it replaces leaves. These changes are the *named steps* of the decision.
 
 use redlatch_types::records::{RosterV1, Seat};
 
@@ -21,17 +24,19 @@ fn check(history: &History) -> Result<(), String> {
             return Err(format!("the key that is admitted at {position} is not in its enrolment"));
         }
     }
+    // Compare each roster with the next one.
     let later = journal.rosters.iter().skip(1);
     for ((before, _), (position, (after, is_decided))) in journal.rosters.values().zip(later) {
-        let follows = after.roster_epoch == before.roster_epoch.next();
-        if follows && !is_decided && !is_named_step(before, after) {
+        let is_direct_successor = after.roster_epoch == before.roster_epoch.next();
+        if is_direct_successor && !is_decided && !is_named_step(before, after) {
             return Err(format!("no decision names the change of the nodes at {position}"));
         }
     }
     Ok(())
 }
 
-/// Whether only joining nodes have got a vote, and only nodes have left whose successors have one.
+/// Whether the change from `before` to `after` has only named steps. No node may be added. A seat may change only when
+/// a joining node becomes a voter. A node may leave only if the node that replaces it is already a voter.
 fn is_named_step(before: &RosterV1, after: &RosterV1) -> bool {
     let has_successor =
         |node| before.voters().any(|it| it.joining_optional.is_some_and(|it| it.replaces_optional == Some(node)));

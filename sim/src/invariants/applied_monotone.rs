@@ -1,7 +1,7 @@
 //! `applied_monotone`: a node's applied index never goes back.
 //!
 //! While a process lives, the index never decreases. After a crash it is at least what the disk had synced.
-//! Writes of applied entries are not synced by themselves: a power loss may take the last of them, and the
+//! Writes of applied entries are not synced by themselves: a power loss may lose the last of them, and the
 //! node then applies them again from its Raft log.
 
 use super::Invariant;

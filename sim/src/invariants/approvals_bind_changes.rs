@@ -1,4 +1,7 @@
 //! `approvals_bind_changes`: the approvals of a review decide only the change that persons have seen.
+//!
+//! In the landing queue, persons answer a *review*: an intent that shows a change, but is never decided itself. A later
+//! intent lands the final commit with those approvals, if three verifiers confirm that the change is the same.
 
 use redlatch_types::records::ChangeApprovalV1;
 
@@ -19,8 +22,10 @@ fn check(History { journal, .. }: &History) -> Result<(), String> {
     journal.requests.check(|request| request.intents.values().find_map(|it| find_contradiction(journal, request, it)))
 }
 
+/// Describes how an intent of the request breaks the invariant. `None` if it does not.
 fn find_contradiction(journal: &Journal, request: &Request, intent: &Intent) -> Option<&'static str> {
     let ChangeApprovalV1::Approved(change, review) = intent.record.change_optional.as_deref()? else {
+        // The intent is a review. `confirmers` is set only by a decision, and a review must never be decided.
         return intent.confirmers.is_some().then_some("has a decided review");
     };
     let Some(Intent { record: review, .. }) = request.intents.get(&review.intent_digest) else {
@@ -32,6 +37,7 @@ fn find_contradiction(journal: &Journal, request: &Request, intent: &Intent) -> 
     if !journal.requests.approval_lasts(review.autonomy_epoch, intent.record.autonomy_epoch) {
         return Some("uses a review that a later epoch has voided");
     }
+    // An undecided intent has no confirmations to check yet.
     let roles = intent.confirmers.as_ref()?.iter().filter_map(|it| journal.key_roles.get(it));
     (roles.filter(|it| matches!(it, KeyRole::Verifier(..))).count() < 3).then_some("has too few confirmations")
 }

@@ -1,4 +1,8 @@
-//! `bases_have_landed`: a check that ran ahead lands or ends a request only after the commit below has landed.
+//! `bases_have_landed`: the result of a check counts for a landing request only after the request's base has landed.
+//!
+//! The landing queue builds and checks a request ahead of time, on top of earlier requests that may never land. The
+//! commit below the build is its *base*. A request is *blamed* if it ends because of its build: the check fails, the
+//! change conflicts or is empty, or the head is stale.
 
 use redlatch_types::Refusal;
 use redlatch_types::records::RequestEnd;

@@ -1,5 +1,8 @@
-//! `brains_lose_nothing`: what a brain loads has every acknowledged write, and an eviction loses no snapshot.
-//! A cancellation ends no job of the service or of another subject.
+//! `brains_lose_nothing`: a brain that is loaded from disk has every acknowledged write, and an eviction loses no
+//! snapshot. Only the subject that started a job can cancel it, so no subject can cancel the service's own jobs.
+//!
+//! The service has one brain for each repository. An *eviction* drops its snapshot from memory while the process keeps
+//! running. The *generation* numbers a brain's snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +18,17 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let (mut acknowledged, mut answered) = (Vec::new(), BTreeMap::new());
-    let mut asked = BTreeSet::new();
+    let mut cancel_requests = BTreeSet::new();
     for event in &history.brain {
         match event {
+            // `answered` has the last generation that each brain answered from. A restart may lose that generation.
             BrainEvent::Started => answered.clear(),
             BrainEvent::Acknowledged { brain, record } => acknowledged.push((brain, record)),
             BrainEvent::Answered { brain, generation } => drop(answered.insert(brain, generation)),
             BrainEvent::CancelAsked { job, subject } => {
-                asked.insert((job, Some(subject)));
+                cancel_requests.insert((job, Some(subject)));
             }
-            BrainEvent::Cancelled { job, caller } if asked.contains(&(job, caller.as_ref())) => {}
+            BrainEvent::Cancelled { job, caller } if cancel_requests.contains(&(job, caller.as_ref())) => {}
             BrainEvent::Cancelled { job, .. } => return Err(format!("job {job} is cancelled, but not by its caller")),
             BrainEvent::Loaded { brain, generation, records } => {
                 if let Some(lost) = answered.get(brain).filter(|it| **it > generation) {
@@ -32,6 +36,7 @@ fn check(history: &History) -> Result<(), String> {
                         "{brain} was evicted with generation {lost}, and its checkpoint has {generation}"
                     ));
                 }
+                // The brain must have each acknowledged record of its own, and no record of another brain.
                 let mut all = acknowledged.iter();
                 if let Some((owner, record)) = all.find(|it| (it.0 == brain) != records.contains(it.1)) {
                     return Err(format!("record {record} of {owner} is lost or misplaced when {brain} is loaded"));

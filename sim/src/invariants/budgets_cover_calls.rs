@@ -1,4 +1,7 @@
 //! `budgets_cover_calls`: a program reserves only what is left of its mission's budget.
+//!
+//! The program of a worker or reviewer *reserves* an amount before it spends. When the program ends, its real cost
+//! replaces the reservation. Only a reservation that grows is checked against the budget.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +18,13 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
+/// The budget and the spending of one mission.
 #[derive(Default)]
 struct Account {
-    /// The first budget, and each amount for which a person was asked.
+    /// The first budget, plus each further amount that a person was asked to allow.
     budget: u64,
     spent: u64,
-    /// The last reported cost of each program.
+    /// By service and program: the last reported cost. Each report replaces the previous one.
     programs: BTreeMap<(SubjectId, Digest), u64>,
 }
 

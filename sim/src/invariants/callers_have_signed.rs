@@ -1,5 +1,6 @@
-//! `callers_have_signed`: the caller that a frozen intent names has signed the request. Recovery and
-//! migration may request nothing.
+//! `callers_have_signed`: the caller that a frozen intent names has signed the request.
+//! A request also names its *ingress*, the channel over which it came. No request may come over the channels for
+//! recovery and migration.
 
 use redlatch_types::SubjectId;
 use redlatch_types::records::Ingress;

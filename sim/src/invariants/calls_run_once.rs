@@ -1,6 +1,8 @@
-//! `calls_run_once`: no effector claims a call that repeats an earlier call against its rule.
+//! `calls_run_once`: no effector claims a call that repeats an earlier call, if the call's rule about repeats
+//! forbids that. The exception is a second run that the caller asks for and persons decide.
 //!
-//! The earlier call counts from its claim until it has failed, or until the rule's time has passed since it was done.
+//! The earlier call forbids a repeat from its claim on. That ends when the call fails, or when it was done and the
+//! rule's time has passed since.
 //! The check reads only the effector's reports, because no scenario lets persons resolve a call.
 
 use redlatch_types::IntentDigest;
@@ -26,11 +28,11 @@ fn check(history: &History) -> Result<(), String> {
         };
         let payload = &journal.calls[&intent];
         let rule = payload.call.repeat_rule();
-        // `decisions_rest_on_votes` ensures that the required party decides.
+        // It is enough that the intent requires persons. `decisions_rest_on_votes` checks that they really decide.
         let is_second_run = payload.call.is_again() && journal.variants.get(&intent) == Some(&AuthorityVariant::Human);
         let is_repeated = |first: &IntentDigest| {
             rule.are_same(payload, &journal.calls[first])
-                && rule.window_ms().is_some_and(|it| still_counts(journal, *first, *position, it))
+                && rule.window_ms().is_some_and(|it| forbids_repeat(journal, *first, *position, it))
         };
         if let Some(first) = claimed.iter().find(|it| !is_second_run && is_repeated(it)) {
             return Err(format!("intent {intent} is claimed at {position}, and repeats intent {first}"));
@@ -40,8 +42,8 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a claimed call forbids its repeat at this position.
-fn still_counts(journal: &Journal, intent: IntentDigest, position: u64, window_ms: u64) -> bool {
+/// Whether the claimed call `intent` still forbids a repeat at `position`. A call without a reported outcome does.
+fn forbids_repeat(journal: &Journal, intent: IntentDigest, position: u64, window_ms: u64) -> bool {
     let last_report = journal.reported.range(..position).rfind(|(_, it)| it.intent == intent && !it.is_rollback);
     last_report.is_none_or(|(at, report)| match report.outcome {
         OutcomeKind::Done => journal.time_at(position) < journal.time_at(*at) + window_ms,

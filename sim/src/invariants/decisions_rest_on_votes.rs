@@ -1,9 +1,10 @@
 //! `decisions_rest_on_votes`: a decision of the quorum has three approvals of verifiers in three failure
-//! domains. All are on one seal list, the list of sealed votes, and the leaf of the decision shows every
-//! vote that counts. A frozen intent says who must decide it: the quorum, people or a policy. That party
-//! decides, and the leaf's label names it.
+//! domains. All its votes are on one *seal list*, the list of sealed votes, and the leaf of the decision shows every
+//! vote that counts. A frozen intent says who must decide it: the quorum, people or a policy. Exactly that party must
+//! decide, and the leaf's label must name it.
 //!
-//! The check identifies voters by the keys that the leaves enrol. An organism on one server has only one domain.
+//! The check identifies voters by the keys that the leaves enrol. An organism on one server has only one domain, so its
+//! domains are not counted.
 
 use std::collections::BTreeSet;
 

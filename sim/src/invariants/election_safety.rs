@@ -1,7 +1,7 @@
 //! `election_safety`: at most one node leads in a term (Raft §5.2 and §3.6.3, `ElectionSafety` in TLA+).
 //!
-//! A leader shows itself in two ways, and both are recorded: it says that it leads, and a disk stores its
-//! vote as committed. A node that still believes that it leads an *earlier* term is no contradiction.
+//! A node is recorded as the leader of a term in two cases: it reports that it leads, or any disk stores a committed
+//! vote for it. A node that still believes that it leads an *earlier* term is no contradiction.
 
 use super::Invariant;
 use crate::history::{History, contradiction};

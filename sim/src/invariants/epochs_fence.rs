@@ -1,4 +1,4 @@
-//! `epochs_fence`: a stop ends the autonomy epoch. No intent from before takes another positive step: a
+//! `epochs_fence`: a stop ends the autonomy epoch. An intent of an ended epoch takes no further positive step: no
 //! decision, PREPARE, COMMIT or a claim.
 
 use super::Invariant;
@@ -16,12 +16,13 @@ fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
     for (position, intent_step) in journal.intent_steps.iter().filter(|(_, intent_step)| intent_step.is_positive()) {
         let intent_epoch = intent_step.intent.and_then(|intent| journal.epochs.get(&intent));
+        // The epoch in force is the last one that was published before this step.
         let earlier_stops = journal.stops.range(..*position).rev();
-        let mut epochs_in_force = earlier_stops.filter_map(|(_, stop)| match stop {
+        let mut published_epochs = earlier_stops.filter_map(|(_, stop)| match stop {
             Stop::Published(epoch) => Some(epoch),
             _ => None,
         });
-        if let Some((intent_epoch, epoch)) = intent_epoch.zip(epochs_in_force.next())
+        if let Some((intent_epoch, epoch)) = intent_epoch.zip(published_epochs.next())
             && intent_epoch < epoch
         {
             return Err(format!(

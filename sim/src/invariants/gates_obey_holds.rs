@@ -1,8 +1,8 @@
 //! `gates_obey_holds`: the gate allows no push in a scope that the actuator already held when the gate asked.
 //! The actuator holds a scope as soon as it has a RED, possibly before any node knows of the RED.
 //!
-//! The actuator's answer may be 1 s old when a ref moves, by a clock that may run at half speed. A gate
-//! without the actuator's address asks only the nodes.
+//! When a ref moves, the actuator's answer may be 1 s old by the gate's clock. That clock may run at half speed, so the
+//! check allows 2 s. A gate without the actuator's address asks only the nodes, so its pushes are not checked here.
 
 use super::Invariant;
 use crate::history::{AllowedPush, History, HoldSeen};
@@ -24,6 +24,7 @@ fn check(history: &History) -> Result<(), String> {
             continue;
         };
         let held = holds_since_question(&history.gate.held, push);
+        // The exact time of the question is unknown. So the push is wrong only if every possible answer covered it.
         if !held.is_empty() && held.iter().all(|it| !it.scopes.is_disjoint(push_scopes)) {
             return Err(format!("{push:?} was allowed, but the actuator held {held:?}"));
         }
@@ -31,12 +32,13 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// What the actuator held since the earliest moment at which the gate can have asked. Empty if it held
-/// nothing yet at that moment.
+/// Every HOLD that was in force between the earliest moment at which the gate can have asked and the push. Empty if the
+/// actuator had stored no HOLD yet at that earliest moment.
 fn holds_since_question<'a>(held: &'a [HoldSeen], push: &AllowedPush) -> &'a [HoldSeen] {
     let earliest = push.at_us.saturating_sub(ANSWER_AGE_US_MAX);
     let until = held.partition_point(|it| it.at_us <= push.at_us);
     let since = held.partition_point(|it| it.at_us < earliest);
+    // Begin with the last HOLD before `earliest`, because it was still in force then.
     since.checked_sub(1).map_or(&[], |since| &held[since..until])
 }
 

@@ -1,8 +1,10 @@
 //! `gates_obey_latches`: the gate allows no push in a scope that was latched before the gate asked the nodes.
 //!
-//! A scope is latched once the journal has the sentinel's RED about it. The nodes' answer may be 2 s old when
-//! a ref moves, by a clock that may run at half speed. A repeated claim gets its first answer. After the
-//! first claim, only the statuses of the nodes can stop the effect.
+//! A scope is latched once the journal has the sentinel's RED about it. When a ref moves, the nodes' answer may be
+//! 2 s old by the gate's clock. That clock may run at half speed, so the check allows 4 s.
+//!
+//! The claim alone does not protect a push: a repeated claim gets the answer of the first claim, even after a latch. So
+//! after the first claim, only the statuses that the gate asks of the nodes can stop the effect.
 
 use super::Invariant;
 use crate::history::{AllowedPush, Fact, History};
@@ -27,7 +29,7 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether `fact` is a latch that covers the push, existed before the gate asked, and was not reset by then.
+/// Whether `fact` is a latch that covers the push, existed before the gate asked, and was not reset before the push.
 fn forbids_push(history: &History, push: &AllowedPush, position: u64, fact: &Fact) -> bool {
     let Fact::Latched { ground, scopes, .. } = fact else {
         return false;

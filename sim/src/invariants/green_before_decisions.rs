@@ -1,5 +1,5 @@
 //! `green_before_decisions`: the sentinel states GREEN for an intent after its freeze and before its decision.
-//! At the freeze, the journal stores the intent's bytes durably.
+//! The *freeze* is the leaf with which the journal stores the intent's bytes durably.
 
 use super::Invariant;
 use crate::history::History;
@@ -22,6 +22,7 @@ fn check(history: &History) -> Result<(), String> {
 fn check_decision(journal: &Journal, position: u64, decision: &DecisionSeen) -> Result<(), String> {
     let intent = decision.intent;
     let mut earlier_steps = journal.intent_steps.range(..position);
+    // The freeze is the step that produces the intent's digest, which the decision then consumes.
     let freeze = earlier_steps.find(|(_, step)| step.produces == intent.0);
     let Some((frozen_at, _)) = freeze else {
         return Err(format!("no earlier leaf has frozen intent {intent}"));

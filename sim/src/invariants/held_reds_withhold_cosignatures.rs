@@ -4,9 +4,9 @@
 //! A RED is the sentinel's signed order to stop a scope, and its latch is its leaf in the journal. A head is
 //! a size of the journal with its Merkle root. A positive marker is the leaf of a COMMIT.
 //!
-//! A node's status says that it holds a RED, and gives the size of its journal. The node may cosign again
-//! from the next latch after that size on. If its journal already has the latch of every signed RED, the
-//! status is late and the node holds nothing.
+//! The check begins with each status in which a node says that it holds a RED. The status also gives the size of the
+//! node's journal. A head that includes a later marker must also include the next latch. If the journal already had the
+//! latch of every signed RED, the status is out of date, and the check skips it.
 
 use redlatch_types::records::ScopeState;
 
@@ -22,8 +22,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let statuses = history.statuses.iter();
-    let holds = |it: &&StatusSeen| it.scope == ScopeState::RedHeld && has_unlatched_red(history, it);
-    for status in statuses.filter(holds) {
+    let holds_red = |it: &&StatusSeen| it.scope == ScopeState::RedHeld && has_unlatched_red(history, it);
+    for status in statuses.filter(holds_red) {
         let later = || history.facts.range(status.size..);
         let latch = later().find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         let marker = later().find(|(_, fact)| {
@@ -45,7 +45,7 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a RED was signed before the status, and is not latched in the journal behind the status.
+/// Whether a RED was signed before the status, and has no latch among the leaves that the node had at that time.
 fn has_unlatched_red(history: &History, status: &StatusSeen) -> bool {
     let mut reds = history.promises.reds.iter().take(status.reds);
     reds.any(|red| {

@@ -1,5 +1,5 @@
 //! `history_never_forks`: after the loss of the journal, all nodes begin its next history with the same state and
-//! with the leaves that the root has signed, and no witness signs another head of the lost history.
+//! with the leaves that the root key has signed. After that, no witness signs a new head of the lost history.
 //!
 //! A head is a size of the journal with its Merkle root. Three of four witnesses must sign it before anything is
 //! permitted.

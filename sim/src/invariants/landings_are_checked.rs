@@ -1,4 +1,6 @@
 //! `landings_are_checked`: a landing is frozen only with a passed receipt for each check that its branch and its blocks need.
+//!
+//! Persons must decide the landing if it waives a required check, redefines the check, or weakens an old test.
 
 use redlatch_types::records::AuthorityVariant;
 
@@ -19,26 +21,25 @@ fn check(history: &History) -> Result<(), String> {
     }
     for (position, intent, check) in &journal.required_checks {
         let reported = journal.check_results.range(..position).map(|(_, it)| it);
-        let mut frozen = reported.filter(|(digest, _)| intent.evidence.contains(digest));
+        let mut cited_by_intent = reported.filter(|(digest, _)| intent.evidence.contains(digest));
         let candidate = intent.payload.land().map(|it| it.candidate_digest());
-        let passed = frozen.find_map(|(_, receipt)| {
+        // The result of this check, from a receipt that shows that the candidate has passed.
+        let passed = cited_by_intent.find_map(|(_, receipt)| {
             receipt.check(&candidate?).ok()?;
             receipt.check_optional.as_ref().filter(|it| it.definition_digest == check.digest())
         });
-        let is_for_persons = match passed {
-            Some(it) => {
-                it.is_redefined
-                    || it
-                        .old_tests_optional
-                        .iter()
-                        .any(|it| it.failure_optional.is_some() || it.change_optional.is_some())
+        let needs_persons = match passed {
+            Some(result) => {
+                let mut old_tests = result.old_tests_optional.iter();
+                let weakens_tests = old_tests.any(|it| it.failure_optional.is_some() || it.change_optional.is_some());
+                result.is_redefined || weakens_tests
             }
             None if intent.waived_checks.contains(&check.name) => true,
             None => {
                 return Err(format!("the landing at {position} has not passed {}", check.name));
             }
         };
-        if is_for_persons && intent.required_authority_variant != AuthorityVariant::Human {
+        if needs_persons && intent.required_authority_variant != AuthorityVariant::Human {
             return Err(format!(
                 "no person decides the landing at {position}, which waives, redefines or weakens {}",
                 check.name

@@ -1,8 +1,8 @@
 //! `leader_completeness`: the winner of an election holds every entry that any node has applied before (Raft
 //! §5.4.1, `LeaderCompleteness` in TLA+).
 //!
-//! An applied entry was committed in an earlier term. If a snapshot has replaced an entry, the snapshot holds
-//! it.
+//! An applied entry was committed in an earlier term. Entries before the start of the winner's log are not
+//! checked, because its snapshot holds them.
 
 use super::Invariant;
 use crate::history::{Elected, History};

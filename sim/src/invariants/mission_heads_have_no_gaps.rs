@@ -1,5 +1,6 @@
 //! `mission_heads_have_no_gaps`: the journal numbers missions, and the events of each mission, from 1 on. No event
-//! follows the end of a mission. So of two commands that expect the same head, at most one has an effect.
+//! follows the end of a mission. A mission's *head* is the number of its last event. So if two commands expect the same
+//! head, at most one of them has an effect.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ fn check(history: &History) -> Result<(), String> {
     let mut heads: BTreeMap<MissionNumber, Option<u64>> = BTreeMap::new();
     for (position, event) in &history.journal.missions {
         let is_next_mission = event.mission.0 == heads.len() as u64 + 1;
+        // The head before this event. `None` if the mission is unknown or has ended.
         let before = match &event.change {
             MissionChange::Drafted(_) if is_next_mission => Some(0),
             _ => heads.get(&event.mission).copied().flatten(),

@@ -1,7 +1,11 @@
 //! `missions_need_proof`: a mission opens only if its readiness is proven, and leaves a step or a blocking branch only
 //! with a proof of its contract. It succeeds only if every step is proven and no branch is open.
 //!
-//! The check follows the work through the leaves, without the journal's own code. A landing proves a contract once
+//! Each step and each branch has a *contract*, which says what must be proven and how. A *branch* is an extra step, and
+//! a *blocking* branch interrupts the work. *Readiness* steps come before the mission opens. *Reset* steps prove that
+//! temporary things are gone, and a mission that ends early must still prove them.
+//!
+//! The check replays each mission from its leaves, without the journal's own code. A landing proves a contract once
 //! the gate has reported it as done. All other proofs are evidence of a runner or the answer of a person.
 
 use std::collections::BTreeMap;
@@ -46,6 +50,7 @@ fn check(history: &History) -> Result<(), String> {
 
 /// The current step, or a branch that interrupts the work.
 struct Place<'a> {
+    /// The number of the branch, or `None` for the current step.
     branch: Option<u64>,
     /// `None` after the last step.
     contract: Option<&'a FrozenContractV1>,
@@ -61,13 +66,15 @@ struct Branch<'a> {
 /// The work on a mission, as its leaves show it.
 struct Work<'a> {
     steps: &'a [FrozenContractV1],
+    /// The proof of each step, in the order of `steps`.
     proofs: Vec<Option<Digest>>,
+    /// The open branches, by number.
     branches: BTreeMap<u64, Branch<'a>>,
     /// The current step, then the branches that are open one inside the other.
     path: Vec<Place<'a>>,
-    /// Whether a stop may have voided the proof of its readiness.
+    /// Whether a stop may have voided the proofs of the mission's readiness.
     is_distrusted: bool,
-    /// Whether only its reset steps remain.
+    /// Whether the mission is ending, so that only its reset steps remain.
     is_closing: bool,
 }
 
@@ -83,6 +90,7 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// Applies the next event of the mission. The error says how the event breaks the invariant.
     fn take(
         &mut self,
         event: &'a MissionEventV1,
@@ -96,7 +104,7 @@ impl<'a> Work<'a> {
                 return ensure(is_ready, "its readiness is not proven");
             }
             MissionChange::Proven(proof) => return self.prove(&event.basis, *proof),
-            // Which proofs a stop voids is a matter of `nothing_positive_after_latch`.
+            // `nothing_positive_after_latch` checks which proofs a stop voids, so that is not checked here.
             MissionChange::Distrusted(_) => self.is_distrusted = true,
             MissionChange::Landed(intent) => {
                 let mut waiting = self.path.iter_mut().rev().filter(|it| it.proof.is_none());
@@ -138,16 +146,18 @@ impl<'a> Work<'a> {
         steps.position(|(step, proof)| proof.is_none() && (!self.is_closing || step.phase == StepPhase::Reset))
     }
 
+    /// A new place for the current step, without a proof.
     fn step(&self) -> Place<'a> {
         Place { branch: None, contract: self.current().and_then(|it| self.steps.get(it)), proof: None }
     }
 
+    /// Whether a readiness step still needs a proof.
     fn lacks_readiness(&self) -> bool {
         let next = self.step().contract;
         next.is_some_and(|it| it.phase == StepPhase::Readiness)
     }
 
-    /// A new readiness record needs new proofs.
+    /// Forgets the proofs of all readiness steps, because a new readiness record needs new proofs.
     fn begin_readiness(&mut self) {
         for (proof, step) in self.proofs.iter_mut().zip(self.steps) {
             *proof = proof.filter(|_| step.phase != StepPhase::Readiness);
@@ -155,7 +165,7 @@ impl<'a> Work<'a> {
         self.path = self.next_readiness();
     }
 
-    /// The next readiness step. Empty if all are proven.
+    /// A path that has only the next readiness step. Empty if all readiness steps are proven.
     fn next_readiness(&self) -> Vec<Place<'a>> {
         let next = self.lacks_readiness().then(|| self.step());
         next.into_iter().collect()
@@ -177,6 +187,7 @@ impl<'a> Work<'a> {
 
     /// Records evidence, which must be about the current contract.
     fn prove(&mut self, basis: &MissionBasis, proof: Digest) -> Result<(), &'static str> {
+        // If a stop has voided the readiness of a mission that is not open yet, its readiness is proven again.
         if std::mem::take(&mut self.is_distrusted) && self.path.is_empty() {
             self.begin_readiness();
         }
@@ -188,6 +199,7 @@ impl<'a> Work<'a> {
             MissionBasis::Answer(_) => contract.method == ProofMethod::Judgement,
             MissionBasis::Journal | MissionBasis::Command(_) => false,
         };
+        // A readiness step is complete as soon as it is proven. No `Advanced` event follows.
         if self.lacks_readiness() {
             let step = self.proofs.iter_mut().find(|it| it.is_none());
             step.into_iter().for_each(|it| *it = Some(proof));
@@ -196,17 +208,18 @@ impl<'a> Work<'a> {
         ensure(fits, "the evidence is about another contract")
     }
 
+    /// Leaves the innermost place. A step needs a proof for that. A branch needs a proof unless it was unblocked.
     fn advance(&mut self) -> Result<(), &'static str> {
-        let left = self.path.pop().ok_or("the mission is not open")?;
-        let Some(number) = left.branch else {
+        let place = self.path.pop().ok_or("the mission is not open")?;
+        let Some(number) = place.branch else {
             if let Some(current) = self.current() {
-                self.proofs[current] = left.proof;
+                self.proofs[current] = place.proof;
             }
             let next = self.step();
             self.path.push(next);
-            return ensure(left.proof.is_some(), "the step is not proven");
+            return ensure(place.proof.is_some(), "the step is not proven");
         };
-        if left.proof.is_some() {
+        if place.proof.is_some() {
             self.branches.remove(&number);
             return Ok(());
         }
@@ -233,13 +246,16 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// Checks the end of the mission. A success needs a proof of every step, and no open branch. After `Closing`, any
+    /// other end needs the reset steps to be proven or waived.
     fn close(&self, packet: &ClosePacketV1) -> Result<(), &'static str> {
         if packet.disposition != MissionDisposition::Complete {
             let is_reset = !self.is_closing || self.current().is_none() || packet.waived_optional.is_some();
             return ensure(is_reset, "a reset step is neither proven nor waived");
         }
-        let of_steps = &packet.proofs[..packet.proofs.len() - usize::from(packet.cites_no_reset())];
-        let is_proven = self.proofs.iter().all(Option::is_some) && self.proofs == of_steps;
+        // The last entry of `packet.proofs` may be a statement that nothing will be reset, which belongs to no step.
+        let step_proofs = &packet.proofs[..packet.proofs.len() - usize::from(packet.cites_no_reset())];
+        let is_proven = self.proofs.iter().all(Option::is_some) && self.proofs == step_proofs;
         ensure(is_proven, "a step is not proven")?;
         ensure(self.branches.is_empty(), "a branch is open")
     }

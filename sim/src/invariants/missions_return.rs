@@ -1,7 +1,10 @@
 //! `missions_return`: after a branch, the work returns to the position that the branch interrupted, with its attempt
 //! and its claim. If a ref of the mission moved meanwhile, the next attempt starts there.
 //!
-//! The check compares the positions in the state before and after the branch. In the simulated world only a mission's
+//! A *branch* is an extra step of a mission. A `Position` is the progress within one step or branch.
+//! The mission's *path* has the position of the current step, followed by those of the branches that interrupt it.
+//!
+//! The check compares the path in the state before and after the branch. In the simulated world only a mission's
 //! own landings move its refs.
 
 use std::collections::BTreeMap;
@@ -22,13 +25,15 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 /// The work before a branch interrupted it.
 struct Interruption {
-    /// The positions. `None` if no node had exactly this state after an entry, or if the journal has ended an attempt since.
+    /// The path before the branch. `None` means that the return cannot be checked: either no node had exactly this
+    /// state at the end of a Raft entry, or the journal has ended an attempt since.
     path: Option<Vec<Position>>,
     /// Whether a ref of the mission has moved since.
     has_moved: bool,
 }
 
 fn check(history: &History) -> Result<(), String> {
+    // By mission: a stack with one interruption for each branch that blocks the work.
     let mut interrupted: BTreeMap<MissionNumber, Vec<Interruption>> = BTreeMap::new();
     for (position, event) in &history.journal.missions {
         let interruptions = interrupted.entry(event.mission).or_default();
@@ -43,6 +48,7 @@ fn check(history: &History) -> Result<(), String> {
         }
         match &event.change {
             MissionChange::Landed(intent) => interruptions.iter_mut().for_each(|it| it.land(intent)),
+            // The events of the next two arms can end an attempt, so the saved paths are no longer valid.
             MissionChange::BranchOpened(branch, _) if branch.kind == BranchKind::Stalled => {
                 interruptions.iter_mut().for_each(|it| it.path = None)
             }
@@ -69,7 +75,7 @@ fn check(history: &History) -> Result<(), String> {
 }
 
 impl Interruption {
-    /// A landing took effect. It may have been for the interrupted work.
+    /// Records that a landing took effect. If an interrupted position waited for this landing, it gets its proof.
     fn land(&mut self, intent: &IntentDigest) {
         self.has_moved = true;
         for position in self.path.iter_mut().flatten() {
@@ -79,7 +85,7 @@ impl Interruption {
         }
     }
 
-    /// The positions after the branch, and whether an attempt starts again.
+    /// Returns the path that is expected after the branch, and whether the interrupted work starts a new attempt.
     fn expected(self) -> Option<(Vec<Position>, bool)> {
         let mut path = self.path?;
         let last = path.last_mut()?;

@@ -145,7 +145,7 @@ pub const ALL: [Invariant; 60] = [
     calls_run_once::INVARIANT,
 ];
 
-/// The invariants that watch each process, in a world with that process.
+/// For each of the product's processes: the ids of the invariants that check it, in a world that runs that process.
 pub const WATCHED: [(&str, &[&str]); 8] = [
     (
         "redlatch-node",

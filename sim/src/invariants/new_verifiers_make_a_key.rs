@@ -1,5 +1,5 @@
-//! `new_verifiers_make_a_key`: after the root has replaced a verifier, only a reset takes a positive step until the
-//! quorum has a new key.
+//! `new_verifiers_make_a_key`: after the root has replaced a verifier, no intent except a reset is decided, prepared
+//! or committed until the verifiers have generated a new key in a key ceremony.
 
 use redlatch_promises::acts::Cover;
 

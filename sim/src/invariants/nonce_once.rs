@@ -1,8 +1,9 @@
 //! `nonce_once`: a nonce belongs to one issue for one intent in one boot, and a verifier releases no more
 //! shares than it has nonces. Two signatures with one nonce would reveal its key share.
 //!
-//! Verifiers sign a decision together (FROST, RFC 9591). Each releases a share of the signature, which takes
-//! a nonce. The nonces never leave the verifier. The check compares their commitments.
+//! Verifiers sign a decision together (FROST, RFC 9591). Each verifier releases a share of the signature, and each
+//! share uses up a nonce. An *issue* is a batch of nonces that a verifier generates for one intent. The nonces never
+//! leave the verifier, so the check compares their public commitments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
+    // By commitment: the issues in which it appears.
     let mut issues: BTreeMap<Digest, BTreeSet<_>> = BTreeMap::new();
     for ((verifier, intent), ballots) in &history.ballots {
         let mut nonces = BTreeSet::new();
@@ -31,6 +33,7 @@ fn check(history: &History) -> Result<(), String> {
                 issues.entry(nonce.commitment).or_default().insert(issue);
             }
         }
+        // The verifier has released one share for each signing package.
         if packages.len() > nonces.len() {
             let (shares, nonces) = (packages.len(), nonces.len());
             return Err(format!("{verifier} released {shares} shares on {intent:?} with only {nonces} nonces"));

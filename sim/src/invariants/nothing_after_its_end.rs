@@ -1,7 +1,8 @@
 //! `nothing_after_its_end`: no step uses a decision, a capability, a prepared transaction or a marker after its
 //! deadline.
 //!
-//! Time is state time, which the ticks in the journal set, at the position of the leaf.
+//! Each step of an intent consumes a *token* that the previous step produced, such as the capability. The check
+//! compares the token's deadline with the state time at the step's leaf. The ticks in the journal set that time.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! `nothing_positive_after_latch`: see [`redlatch_promises::acts`] and [`redlatch_promises::latches`].
+//! `nothing_positive_after_latch`: from a latch until its reset, nothing in the latch's scope is permitted or advances.
+//! The check itself is in [`redlatch_promises::acts`] and [`redlatch_promises::latches`].
 
 use redlatch_promises::latches;
 

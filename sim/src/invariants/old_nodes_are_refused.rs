@@ -1,5 +1,5 @@
 //! `old_nodes_are_refused`: a node with the store of a lost history never gets past its start, because no node of
-//! the next history answers it.
+//! the next history answers it. A recovery of the journal ends one *history* and begins the next.
 
 use super::Invariant;
 use crate::history::History;

@@ -1,7 +1,7 @@
 //! `one_history_is_signed`: all nodes and witnesses sign heads of one and the same history. A head is a size
 //! of the journal with its Merkle root. The verifiers are the witnesses.
 //!
-//! The check reads the disks of honest processes. What a hostile leader signs in secret is not there.
+//! The check reads the disks of honest processes. So it does not see what a hostile leader signs in secret.
 
 use super::Invariant;
 use crate::history::History;

@@ -1,5 +1,5 @@
 //! `one_mission_works`: a mission works only while it has the slot. Only its end frees the slot for the next one.
-//! Before a mission opens, it can prove that it is ready.
+//! A mission needs no slot for its preparation, which includes the claims and proofs that show that it is ready.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
+    // The mission that has the slot.
     let mut slot = None;
     let mut opened = BTreeSet::new();
     for (position, event) in &history.journal.missions {
@@ -23,6 +24,7 @@ fn check(history: &History) -> Result<(), String> {
         let is_allowed = match &event.change {
             MissionChange::Opened => {
                 opened.insert(event.mission);
+                // The mission takes the slot, which must have been free.
                 slot.replace(event.mission).is_none()
             }
             MissionChange::Closed(_) => {

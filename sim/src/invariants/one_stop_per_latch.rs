@@ -2,7 +2,8 @@
 //! autonomy epoch in the same entry and needs no decision. It is complete before the sentinel acknowledges
 //! its end.
 //!
-//! A latch is a RED, the sentinel's order to stop, in the journal. The roster names the actuator's key.
+//! A latch is the journal's record of a RED, the sentinel's order to stop. The check takes the actuator's key from the
+//! roster.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +26,11 @@ fn check(history: &History) -> Result<(), String> {
             Stop::Latched { .. } | Stop::Published(_) => true,
             Stop::Attempted(latch) => !stopped.contains(latch),
             Stop::Prepared(id, key) => prepared.insert(*id) && journal.key_roles.get(key) == Some(&KeyRole::Actuator),
-            Stop::Committed(latch, epoch, undecided) => {
+            Stop::Committed(latch, epoch, needs_no_decision) => {
                 let next = Stop::Published(epoch.next());
                 // The marker and the new epoch are in one entry, so the disk stores them in one write.
                 let published = journal.stops.get(&(position + 1)) == Some(&next);
-                stopped.insert(*latch) && *undecided && published
+                stopped.insert(*latch) && *needs_no_decision && published
             }
             Stop::Ended(latch) => ended.insert(*latch) && stopped.contains(latch),
             Stop::Closed(latch) => ended.contains(latch),

@@ -26,10 +26,11 @@ fn check(history: &History) -> Result<(), String> {
     if let Some(second) = forward_moves.find(|it| !intents.insert(it.intent)) {
         return Err(format!("{second:?} is the second move by its intent"));
     }
-    // In a world without a gate, simulated people report effects, and no ref moves.
-    let is_of_gate = |intent| history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent);
+    let is_landing_or_call =
+        |intent| history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent);
+    // Skip all reports in a world without a gate. There, simulated people report effects, and no ref moves.
     let reported = history.journal.reported.iter().filter(|_| history.gate.is_present);
-    for (position, reported) in reported.filter(|(_, reported)| is_of_gate(&reported.intent)) {
+    for (position, reported) in reported.filter(|(_, reported)| is_landing_or_call(&reported.intent)) {
         let reported_us = history.written.get(position).copied().unwrap_or(u64::MAX);
         if let Some(what) = find_contradiction(moved, reported, reported_us) {
             return Err(format!("{reported:?} at {position}: {what}"));
@@ -38,19 +39,19 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// What contradicts an outcome that was reported at this time.
+/// Describes how the moves of the refs contradict an outcome that was reported at `reported_us`. `None` if they agree.
 fn find_contradiction(moved: &[RefMove], reported: &ReportedOutcome, reported_us: u64) -> Option<&'static str> {
     let find_move = |is_rollback| {
         let mut moves = moved.iter();
         moves.find(|it| it.intent == reported.intent && it.is_rollback == is_rollback)
     };
-    let was_made = |it: Option<&RefMove>| it.is_some_and(|it| it.at_us <= reported_us);
+    let precedes_report = |it: Option<&RefMove>| it.is_some_and(|it| it.at_us <= reported_us);
     let (forward, back) = (find_move(false), find_move(true));
     match (reported.is_rollback, reported.outcome) {
-        (false, OutcomeKind::Done) if !was_made(forward) => Some("its ref has not moved"),
+        (false, OutcomeKind::Done) if !precedes_report(forward) => Some("its ref has not moved"),
         (false, OutcomeKind::Failed) if forward.is_some() => Some("its ref moves nevertheless"),
-        (true, OutcomeKind::Done) if was_made(forward) && !was_made(back) => Some("its ref is not back"),
-        (true, OutcomeKind::Failed) if was_made(back) => Some("its ref is back"),
+        (true, OutcomeKind::Done) if precedes_report(forward) && !precedes_report(back) => Some("its ref is not back"),
+        (true, OutcomeKind::Failed) if precedes_report(back) => Some("its ref is back"),
         _ => None,
     }
 }

@@ -1,8 +1,8 @@
 //! `permission_reads_never_stale`: a node answers *free* only if no latch in that scope was acknowledged
 //! before the client asked. A latch no longer counts if the node's journal has its reset.
 //!
-//! This is linearizability of the only answer that permits something. An answer that adds caution is always
-//! allowed.
+//! This is linearizability of the only answer that permits something. Any other answer is more cautious, and is
+//! always allowed.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ struct Latch<'a> {
     position: u64,
     scopes: &'a BTreeSet<RedScope>,
     acknowledged_us: u64,
-    /// Position of the first reset of its ground.
+    /// Position of the first reset that ends this stop.
     reset_at: Option<u64>,
 }
 
@@ -61,7 +61,7 @@ fn forbids(history: &History, latch: &Latch, status: &StatusSeen) -> bool {
     if is_reset || latch.acknowledged_us >= status.asked_us {
         return false;
     }
-    // None: the question was about everything or about an unknown intent, and every latch covers it.
+    // This is `None` if the question was about everything or about an unknown intent. Then every latch covers it.
     let intent_scopes = status.intent.and_then(|intent| history.scopes_of(intent));
     intent_scopes.is_none_or(|it| !it.is_disjoint(latch.scopes))
 }

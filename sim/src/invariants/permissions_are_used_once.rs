@@ -1,8 +1,9 @@
 //! `permissions_are_used_once`: after the loss of the journal, no permission is used again that a lost leaf has
 //! used, and no new tick, marker or latch has the number of an earlier one.
 //!
-//! Permissions and stops name each other by these numbers. A gate also remembers the last marker that it has
-//! served.
+//! The numbers must stay unique, because permissions and stops refer to each other by them, and because a gate
+//! remembers the last marker that it has served. A permission is a *token* that a step of an intent consumes, such as
+//! a capability or a marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,15 +25,15 @@ fn check(history: &History) -> Result<(), String> {
         return Ok(());
     };
     let issued = earlier.journal.issued.iter();
-    let issued: BTreeMap<Issued, u64> = issued.map(|(at, it)| (*it, *at)).collect();
+    let issued_earlier: BTreeMap<Issued, u64> = issued.map(|(at, it)| (*it, *at)).collect();
     for (position, number) in history.journal.issued.range(history.kept..) {
-        if let Some(before) = issued.get(number) {
+        if let Some(before) = issued_earlier.get(number) {
             return Err(format!("{number:?} is issued at {position}, and was issued at {before} in the lost history"));
         }
     }
-    let lost = used_tokens(earlier, history.kept);
-    let lost: BTreeSet<Digest> = lost.map(|(_, token)| token).collect();
-    match used_tokens(history, history.kept).find(|(_, it)| lost.contains(it)) {
+    let lost_steps = used_tokens(earlier, history.kept);
+    let used_in_lost_leaves: BTreeSet<Digest> = lost_steps.map(|(_, token)| token).collect();
+    match used_tokens(history, history.kept).find(|(_, it)| used_in_lost_leaves.contains(it)) {
         None => Ok(()),
         Some((position, _)) => Err(format!("the step at {position} uses a permission that the lost history has used")),
     }

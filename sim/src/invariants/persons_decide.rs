@@ -1,6 +1,7 @@
-//! `persons_decide`: an intent that persons decide ends once, and as their last answers say. If enough persons
-//! approve, it is authorized. It is declined only once too few persons are left who could approve. Only persons
-//! with the scope count, and enough of them must be owners.
+//! `persons_decide`: an intent that persons decide ends only once, and its end follows from the last answer of each
+//! person. It is authorized only if enough persons approve. It is declined only if too few persons are left who could
+//! approve. Only persons whose scopes include the intent's realm count. If the resource has owners, enough of the
+//! approvers must be owners.
 
 use std::collections::BTreeSet;
 
@@ -31,27 +32,28 @@ fn check(history: &History) -> Result<(), String> {
 }
 
 fn check_ending(ending: &Ending) -> Result<(), String> {
-    let who_said = |approves: bool| -> BTreeSet<SubjectId> {
+    let persons_who_answered = |approves: bool| -> BTreeSet<SubjectId> {
         let answers = ending.last_answers.iter();
         let same = answers.filter(|(_, answer)| **answer == approves);
         same.map(|(person, _)| person.clone()).collect()
     };
     if ending.is_approved {
-        if !ending.counted.is_subset(&who_said(true)) {
+        if !ending.counted.is_subset(&persons_who_answered(true)) {
             return Err("a person counts as an approver and has not approved last".into());
         }
         if !are_enough(ending, &(&ending.counted & &ending.eligible)) {
             return Err("too few eligible persons or owners have approved".into());
         }
     } else {
-        let left = &ending.eligible - &who_said(false);
-        if are_enough(ending, &left) {
-            return Err(format!("{left:?} could still approve"));
+        let not_declined = &ending.eligible - &persons_who_answered(false);
+        if are_enough(ending, &not_declined) {
+            return Err(format!("{not_declined:?} could still approve"));
         }
     }
     Ok(())
 }
 
+/// Whether the approvals of `persons` would reach the required number, and the number of each group of owners.
 fn are_enough(ending: &Ending, persons: &BTreeSet<SubjectId>) -> bool {
     let is_met =
         |group: &Owners| group.persons.iter().filter(|it| persons.contains(*it)).count() as u64 >= group.approvals;

@@ -1,7 +1,11 @@
-//! `promotions_are_measured`: under an evidence rule, a grant rises above A1 only with its own cases.
+//! `promotions_are_measured`: under an evidence rule, a grant rises above tier A1 only if its agent has enough cases.
 //!
-//! The check counts the cases itself, and calls none of the journal's code. In the simulated world an agent has one grant
-//! for all its landings, and too few cases to make up for an error.
+//! A *case* is a commit of the agent that has landed by a decision of persons. A *measurement* is a runner's count of
+//! the cases, and two runners must report the same one.
+//!
+//! The check counts the cases itself, and calls none of the journal's code. Two facts of the simulated world keep that
+//! simple. An agent has one grant for all its landings. It also has too few cases to make up for an error, so the count
+//! starts again after a person marks an action as wrong, as it does after a demotion.
 
 use std::collections::BTreeSet;
 
@@ -31,14 +35,15 @@ fn check(
         _ => return Ok(()),
     };
     let demotion = journal.evidence.demotions.range(..position).rfind(|(_, it)| *it == agent);
-    let mut first = demotion.map_or(0, |(at, _)| *at);
+    let mut count_from = demotion.map_or(0, |(at, _)| *at);
     let (mut reports, mut agreed) = (Vec::new(), None);
-    for (at, (signer, act)) in journal.evidence.acts.range(first..position) {
+    for (at, (signer, act)) in journal.evidence.acts.range(count_from..position) {
         match act {
-            EvidenceActV1::MarkWrong(_, it, _) if it == agent => (first, agreed) = (*at, None),
+            EvidenceActV1::MarkWrong(_, it, _) if it == agent => (count_from, agreed) = (*at, None),
             EvidenceActV1::Measure(it) if it.cohort.subject_id == *agent && rule.runners.contains(signer) => {
                 reports.push((signer, it));
-                if reports.iter().any(|(by, other)| *by != signer && *other == it) {
+                let other_runner_agrees = reports.iter().any(|(by, other)| *by != signer && *other == it);
+                if other_runner_agrees {
                     agreed = Some(it);
                 }
             }
@@ -49,7 +54,7 @@ fn check(
         .filter(|it| journal.time_at(position) < it.expires_at)
         .ok_or("without a measurement on which two runners agree")?;
     let commits = journal
-        .done_between(first, measurement.end.size.max(first))
+        .done_between(count_from, measurement.end.size.max(count_from))
         .filter(|it| it.caller_subject_id == *agent && it.required_authority_variant == AuthorityVariant::Human)
         .filter_map(|it| Some(&it.payload.land()?.new.0));
     match BTreeSet::from_iter(commits).len() as u64 {

@@ -1,8 +1,8 @@
 //! `red_never_lost`: every RED that the sentinel has signed is latched exactly once when the run has settled.
 //!
 //! A RED is the sentinel's signed order to stop a scope. It is latched once it is in the journal. The
-//! sentinel delivers a RED until it sees the latch. After the faults have ended no latch may therefore be
-//! missing, whether the first deliveries were answered or not.
+//! sentinel delivers a RED until it sees the latch. So once the faults have ended and the nodes agree, no latch may be
+//! missing, even if the first deliveries got no answer.
 
 use std::collections::BTreeMap;
 

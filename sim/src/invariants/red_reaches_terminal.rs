@@ -11,7 +11,7 @@ use redlatch_types::LatchNumber;
 use super::Invariant;
 use crate::history::{Fact, History};
 
-/// How long it may take, in microseconds.
+/// How long a stop may take to complete, in microseconds.
 const COMPLETION_TIME_US_MAX: u64 = 30_000_000;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -43,6 +43,7 @@ fn check(history: &History) -> Result<(), String> {
     for raised in &history.raised {
         let latch = latches.get(&raised.record);
         let is_complete = latch.is_some_and(|number| completed_at.contains_key(number));
+        // The time starts at the end of the faults or at the RED, whichever is later.
         let is_late = history.checked_us > faults_ended_us.max(raised.at_us).saturating_add(COMPLETION_TIME_US_MAX);
         if is_late && !is_complete {
             let state = latch.map_or("it is not latched".to_owned(), |it| format!("its latch is {it}"));

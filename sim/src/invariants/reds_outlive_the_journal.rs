@@ -1,7 +1,8 @@
 //! `reds_outlive_the_journal`: if a RED was in force when the journal was lost, the next history latches it again.
 //! That takes at most 30 s of simulated time after the faults have ended.
 //!
-//! The leaf with the latch may be lost. The sentinel therefore signs every RED again that people have not reset.
+//! The leaf with the latch may be among the lost leaves. So after a recovery, the sentinel signs each RED again unless
+//! people have reset it.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use redlatch_types::records::RedScope;
 use super::Invariant;
 use crate::history::{Fact, History};
 
-/// How long it may take, in microseconds.
+/// How long the new latch may take, in microseconds.
 const LATCH_TIME_US_MAX: u64 = 30_000_000;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -52,9 +53,9 @@ fn scopes_in_force(history: &History) -> impl Iterator<Item = &BTreeSet<RedScope
         Fact::Reset(grounds) => Some(grounds),
         _ => None,
     });
-    let reset: BTreeSet<_> = resets.flatten().copied().collect();
+    let reset_grounds: BTreeSet<_> = resets.flatten().copied().collect();
     history.facts.values().filter_map(move |fact| match fact {
-        Fact::Latched { ground, scopes, .. } if !reset.contains(ground) => Some(scopes),
+        Fact::Latched { ground, scopes, .. } if !reset_grounds.contains(ground) => Some(scopes),
         _ => None,
     })
 }

@@ -1,7 +1,8 @@
 //! `reds_outlive_the_sentinel`: if the actuator holds a scope when the root replaces the sentinel, the journal has a
 //! latch of that scope before persons reset.
 //!
-//! The act's own freeze of everything is not enough, because it does not tell persons what was stopped.
+//! The root's act itself stops everything until that reset. This is not enough, because it does not tell persons which
+//! scopes a RED had stopped.
 
 use redlatch_types::records::RedScope;
 
@@ -22,6 +23,7 @@ fn check(history: &History) -> Result<(), String> {
             continue;
         };
         let acted_us = history.written.get(acted_at).copied().unwrap_or_default();
+        // The HOLD that was in force at the time of the act.
         let held = history.gate.held.iter().rfind(|it| it.at_us <= acted_us);
         for scope in held.into_iter().flat_map(|it| &it.scopes).filter(|it| **it != RedScope::Everything) {
             let mut earlier = history.facts.range(..*reset_at);

@@ -1,4 +1,7 @@
-//! `refusals_stay`: work that a person has taken out of the queue lands neither inside a child nor as a copy.
+//! `refusals_stay`: work that a person has removed from the landing queue does not land through another request.
+//!
+//! There are two such ways. A *child* is a request that builds on the commit of another request, its *parent*, so it
+//! may land only after its parent. A *copy* changes the same lines as a removed request, so persons must decide it.
 
 use redlatch_types::records::{AuthorityVariant, RequestEnd};
 
@@ -13,7 +16,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn find_contradiction(all: &Requests, request: &Request) -> Option<&'static str> {
-    let claim = request.intents.values().find(|it| it.claimed_at.is_some())?;
+    let claimed_intent = request.intents.values().find(|it| it.claimed_at.is_some())?;
     let parent = request.parent.and_then(|it| all.by_id.get(&it));
     if parent.is_some_and(|it| it.cause() != Some(RequestEnd::Landed)) {
         return Some("is claimed although its parent has not landed");
@@ -21,7 +24,7 @@ fn find_contradiction(all: &Requests, request: &Request) -> Option<&'static str>
     let files = &request.lines.as_ref()?.files;
     let removed = all.by_id.values().filter(|it| it.cause() == Some(RequestEnd::Removed));
     let earlier = removed.filter(|it| it.end.as_ref().is_some_and(|(at, _)| *at < request.requested_at));
-    let repeats = earlier.flat_map(|it| &it.lines).flat_map(|it| &it.files).any(|it| files.contains(it));
-    let is_alone = claim.record.required_authority_variant != AuthorityVariant::Human;
-    (repeats && is_alone).then_some("lands removed work without persons")
+    let is_copy = earlier.flat_map(|it| &it.lines).flat_map(|it| &it.files).any(|it| files.contains(it));
+    let is_without_persons = claimed_intent.record.required_authority_variant != AuthorityVariant::Human;
+    (is_copy && is_without_persons).then_some("lands removed work without persons")
 }

@@ -1,5 +1,5 @@
 //! `refused_never_happens`: if a client was told that nothing happened, its command left no leaf in the
-//! journal. *Refused*, *unavailable* and *indeterminate* are different answers.
+//! journal. The answers *refused* and *unavailable* say that nothing happened. The answer *indeterminate* does not.
 
 use super::Invariant;
 use crate::history::{Fact, History};

@@ -1,4 +1,7 @@
-//! `releases_are_tested`: under an evidence rule, a channel gets only a manifest that was tested and reviewed.
+//! `releases_are_tested`: under an evidence rule, a release is published only if it was tested and reviewed.
+//!
+//! A *manifest* lists the commit and the files of a release. A *gate* here is a named test of these files.
+//! A *promotion* publishes the manifest in a channel: first in canary, then in stable.
 //!
 //! The check takes the manifest from its mission and the results from the leaves. It calls none of the journal's code.
 
@@ -31,13 +34,13 @@ fn check(
         .find(|it| swap.new.0 == it.digest().0 && rule.releases.contains(&it.terms))
         .ok_or("for a digest that is no candidate's")?;
     let (terms, digest) = (&manifest.terms, manifest.digest());
-    let (mut passed, mut approvals) = (Vec::new(), Vec::new());
+    let (mut passed_gates, mut approvals) = (Vec::new(), Vec::new());
     for (_, (signer, act)) in journal.evidence.acts.range(..position) {
         match act {
             EvidenceActV1::Gate(_, it) if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
                 let has_passed = it.verdict_and_findings.verdict == GateVerdict::Passed
                     && manifest.files().all(|file| it.artifact_digests.contains(&file.digest));
-                passed.extend(has_passed.then_some(&it.gate_id));
+                passed_gates.extend(has_passed.then_some(&it.gate_id));
             }
             EvidenceActV1::Review(_, named, it) if *named == digest && terms.reviewers.contains(signer) => {
                 approvals.push(it.verdict == ReviewVerdict::Approve);
@@ -45,7 +48,9 @@ fn check(
             _ => {}
         }
     }
-    if let Some(gate) = terms.gates.iter().find(|it| it.command_optional.is_some() && !passed.contains(&&it.name)) {
+    // A gate without a command is never run, so it need not pass.
+    if let Some(gate) = terms.gates.iter().find(|it| it.command_optional.is_some() && !passed_gates.contains(&&it.name))
+    {
         return Err(format!("although its files have not passed the gate {}", gate.name));
     }
     if approvals.is_empty() || approvals.contains(&false) {
@@ -53,6 +58,7 @@ fn check(
     }
     let canary = terms.resource(ReleaseChannel::Canary);
     let is_canary = |it: &SovereignActionIntentV1| matches!(&it.payload, ActionPayload::ReleasePromote(it) if it.resource == canary && it.new == swap.new);
+    // Either this intent promotes the release to canary, or an earlier intent has done so.
     match is_canary(intent) || journal.done_between(0, position).any(is_canary) {
         true => Ok(()),
         false => Err("before the candidate is in canary".to_owned()),

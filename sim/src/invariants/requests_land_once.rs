@@ -1,4 +1,8 @@
-//! `requests_land_once`: a landing request delegates one landing to one gate, until it ends or a RED stops it.
+//! `requests_land_once`: with a landing request, an agent lets one git gate carry out one landing in its name. That
+//! permission lasts until the request ends or a RED stops it.
+//!
+//! The gate *carries* a request: it builds the commit and freezes an intent for it. It may *drop* an intent and try
+//! again with a new one. It may drop a claimed intent only if that intent's push has failed.
 
 use redlatch_types::records::{LandingMethod, RequestEnd};
 
@@ -10,11 +14,13 @@ pub(super) const INVARIANT: Invariant = Invariant {
     id: "requests_land_once",
     statement: "every request ends, and its gate lands it at most once, as requested, and never after a RED in its scope",
     reason: "the gate has no authority of its own",
-    check: |history| history.journal.requests.check(|it| find_excess(it).or_else(|| find_wrong_end(history, it))),
+    check: |history| {
+        history.journal.requests.check(|it| find_unpermitted_step(it).or_else(|| find_wrong_end(history, it)))
+    },
 };
 
-/// Finds an act that the agent has not delegated.
-fn find_excess(request: &Request) -> Option<&'static str> {
+/// Describes something that was done for the request although the agent's request does not permit it.
+fn find_unpermitted_step(request: &Request) -> Option<&'static str> {
     let (record, intents) = (&request.record, || request.intents.values());
     let is_exact = record.method == LandingMethod::Exact;
     if request.carriers.iter().any(|it| *it != record.executor_subject_id) {
@@ -24,14 +30,16 @@ fn find_excess(request: &Request) -> Option<&'static str> {
     } else if is_exact && intents().any(|it| it.record.payload.land() != Some(&record.land)) {
         Some("has an intent for another commit than the exact one")
     } else {
-        let has_left_claim = intents().any(|it| it.is_dropped && it.claimed_at.is_some() && it.failed_at.is_none());
-        has_left_claim.then_some("goes on without a claimed intent")
+        let has_dropped_live_claim =
+            intents().any(|it| it.is_dropped && it.claimed_at.is_some() && it.failed_at.is_none());
+        has_dropped_live_claim.then_some("goes on without a claimed intent")
     }
 }
 
+/// Describes what is wrong with the claims of the request or with its end. `None` if both are in order.
 fn find_wrong_end(history: &History, request: &Request) -> Option<&'static str> {
     let intents = || request.intents.values();
-    // `find_excess` ensures that a dropped claim has failed.
+    // `find_unpermitted_step` has checked that each dropped claim has failed, so those claims do not count here.
     let claims = Vec::from_iter(intents().filter(|it| !it.is_dropped).filter_map(|it| it.claimed_at));
     let ended_at = request.end.as_ref().map_or(u64::MAX, |(at, _)| *at);
     let stopped_at = request.stopped_at.unwrap_or(ended_at);
@@ -41,7 +49,7 @@ fn find_wrong_end(history: &History, request: &Request) -> Option<&'static str> 
         _ if intents().any(|it| it.claimed_at > Some(stopped_at)) => {
             Some("is claimed after its end, or after a RED in its scope")
         }
-        // The entry of the latch ends the request, so no tick comes between.
+        // A latch ends an unclaimed request in the same Raft entry, so no tick may lie between the latch and the end.
         ([], _) if history.journal.ticks.range(stopped_at..ended_at).next().is_some() => Some("outlives a RED"),
         (_, None) => (!history.settled.is_empty()).then_some("never ends"),
         (_, Some(cause)) => (has_moved != (cause == RequestEnd::Landed)).then_some("has an end that its ref disproves"),

@@ -1,5 +1,5 @@
-//! `revoked_stays_revoked`: the journal freezes no intent that a revoked key has signed, also if the leaf with the
-//! revocation is lost.
+//! `revoked_stays_revoked`: the journal freezes no intent that a revoked key has signed. That holds even if the leaf
+//! with the revocation was lost, and the journal was recovered without it.
 
 use super::Invariant;
 use crate::history::History;
@@ -16,9 +16,9 @@ fn check(history: &History) -> Result<(), String> {
     let earlier = history.earlier.as_ref().map(|it| &it.journal.revoked);
     for (position, request) in &history.journal.asked {
         let is_revoked_here = revoked.get(&request.key).is_some_and(|at| at < position);
-        let is_new = *position >= history.kept;
-        let was_revoked = earlier.is_some_and(|it| it.contains_key(&request.key));
-        if is_revoked_here || is_new && was_revoked {
+        let is_after_recovery = *position >= history.kept;
+        let was_revoked_earlier = earlier.is_some_and(|it| it.contains_key(&request.key));
+        if is_revoked_here || (is_after_recovery && was_revoked_earlier) {
             return Err(format!("the request at {position} by {:?} is signed with a revoked key", request.named));
         }
     }

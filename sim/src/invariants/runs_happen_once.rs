@@ -1,4 +1,7 @@
-//! `runs_happen_once`: a run passes each of its phases once and in order, and only one run is open.
+//! `runs_happen_once`: a run passes each of its phases once and in order, and only one run is open at a time.
+//!
+//! A *run* is one attempt of a worker at a mission's step. Its phases are dispatched, started, delivered, checked and
+//! approved. It can end in any phase. A landing or the end of its mission closes it too.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +18,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
+    // `open` has the mission, the id and the phase of the open run. The phases are numbered from 0.
     let (mut ids, mut open) = (BTreeSet::new(), None);
     for (position, event) in &history.journal.missions {
         let MissionChange::Run(id, change) = &event.change else {
@@ -24,7 +28,8 @@ fn check(history: &History) -> Result<(), String> {
             continue;
         };
         let at = |phase: u8| (event.mission, id, phase);
-        let follows = match change {
+        // Each `replace` enters the next phase and returns the previous one, which is then compared.
+        let is_in_order = match change {
             RunChange::Dispatched(_) => ids.insert(id) && open.replace(at(0)).is_none(),
             RunChange::Started(_) => open.replace(at(1)) == Some(at(0)),
             RunChange::Delivered(_) => open.replace(at(2)) == Some(at(1)),
@@ -33,7 +38,7 @@ fn check(history: &History) -> Result<(), String> {
             RunChange::Ended(..) => open.take().is_some_and(|it| it.1 == id),
             _ => true,
         };
-        if !follows {
+        if !is_in_order {
             return Err(format!("run {id} has {} out of order at {position}", change.word()));
         }
     }

@@ -1,7 +1,8 @@
 //! `sheet_opened_once`: a verifier opens its sealed vote under only one seal list, for ever.
 //!
-//! A verifier first shows only a hash of its vote, the seal. The coordinator collects the seals on one sheet.
-//! Then the verifiers open their votes, so the coordinator cannot choose among votes that it has seen.
+//! A verifier first shows only a hash of its vote, the seal. The coordinator collects the seals on the *seal list*,
+//! which the code calls *sheet*. Only then do the verifiers reveal their votes. So the coordinator cannot choose among
+//! votes that it has seen.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! `state_roots_equal`: two nodes that have applied the same entry have the same state.
 //!
 //! The check compares a digest of the whole state after every single entry, also when a node applies entries
-//! again at its start. If a state depends on anything but the log, the check names the entry at which that
-//! first shows.
+//! again at its start. If a state depends on anything but the log, the check names the first entry after which
+//! the states differ.
 
 use super::Invariant;
 use crate::history::{History, contradiction};
@@ -19,10 +19,10 @@ fn check(history: &History) -> Result<(), String> {
         return Err(format!("after entry {index} nodes have different states: {states:?}"));
     }
     let mut settled = history.settled.iter();
-    let Some((first, one)) = settled.next() else {
+    let Some((first, first_settled)) = settled.next() else {
         return Ok(());
     };
-    match settled.find(|(_, other)| other.state != one.state) {
+    match settled.find(|(_, other)| other.state != first_settled.state) {
         None => Ok(()),
         Some((node, _)) => Err(format!("in the settled run, nodes {first} and {node} have different states")),
     }

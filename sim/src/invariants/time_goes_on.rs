@@ -1,8 +1,8 @@
-//! `time_goes_on`: the ticks of a leader show the true time, whatever clocks the leader has chosen for them.
+//! `time_goes_on`: state time keeps up with the true time, whichever clock readings the leader puts into its ticks.
 //!
-//! Nothing expires while state time stands still: no capability and no prepared transaction. A leader may try
-//! that until the others depose it, which takes less than 45 s. While faults continue, the others may be
-//! unable to depose it.
+//! While state time stands still, no capability and no prepared transaction expires. A hostile leader can hold the time
+//! back until the other nodes depose it, which takes less than 45 s. During faults they may be unable to depose it. So
+//! the check looks only at ticks that are written more than 45 s after the faults have ended.
 
 use super::Invariant;
 use crate::history::History;

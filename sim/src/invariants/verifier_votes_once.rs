@@ -1,7 +1,7 @@
 //! `verifier_votes_once`: a verifier has one vote on an intent, whatever it is asked and however often it
 //! restarts.
 //!
-//! The check reads both ends: every ballot that the verifier's disk stored, and every vote that the journal
+//! The check compares two sources: every ballot that the verifier's disk stored, and every vote that the journal
 //! counted.
 
 use std::collections::BTreeSet;

@@ -1,17 +1,19 @@
 //! `vote_monotone`: a Raft vote on disk never goes back, and a node votes for one candidate in a term (Raft
 //! §3.3).
 //!
-//! In one term, only a vote for the candidate that *won* may replace another vote. A vote whose write was
-//! never answered may be found after a crash or not, so only answered votes count.
+//! In one term, only a vote for the candidate that *won* may replace another vote. A crash may keep or lose a write
+//! that the disk has not acknowledged, so only acknowledged votes count.
 //!
-//! A disk that was replaced by an older or an empty one casts no vote until its node may return as a learner:
+//! A disk that was replaced by an older or an empty one casts no vote until its node may return as a learner.
+//! After that, these rules apply:
 //!
 //! - Each later vote must be above the last leader that the node followed before. A majority remembers that
 //!   leader.
 //! - An earlier vote for a mere candidate may be lost with the disk. A majority has the journal's entry about
 //!   the node's return, and elects no candidate without it.
-//! - A stored leader is not a vote, and neither is the term in which the new disk begins. That term may be low,
-//!   because a new disk asks the nodes of the first roster, which may have left.
+//! - Storing the current leader does not count as casting a vote, and neither does storing the term in which the new
+//!   disk begins. That term may be low, because a node with a new disk asks the nodes of the first roster, which may
+//!   have left.
 
 use super::Invariant;
 use crate::history::{DiskEvent, History, VoteSeen};
@@ -32,7 +34,7 @@ fn check(history: &History) -> Result<(), String> {
 
 fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
     let (mut last_vote, mut last_leader): (Option<VoteSeen>, Option<VoteSeen>) = (None, None);
-    let (mut is_replaced, mut may_vote, mut has_cast) = (false, false, false);
+    let (mut is_replaced, mut may_vote, mut has_voted_since_replacement) = (false, false, false);
     for event in events {
         match event {
             DiskEvent::Replaced => {
@@ -43,11 +45,12 @@ fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
             DiskEvent::Voted(vote) if is_replaced && !may_vote => {
                 return Err(format!("a replaced disk cast {vote:?}"));
             }
-            // The first term of the new disk, or a leader.
-            DiskEvent::Voted(vote) if is_replaced && (vote.committed || vote.candidate.is_none() && !has_cast) => {}
+            // These cast no vote: a replaced disk stores the current leader, or the term in which it begins.
+            DiskEvent::Voted(vote)
+                if is_replaced && (vote.committed || vote.candidate.is_none() && !has_voted_since_replacement) => {}
             DiskEvent::Voted(vote) => {
                 check_next_vote(last_vote, Some(*vote))?;
-                has_cast = is_replaced;
+                has_voted_since_replacement = is_replaced;
                 last_vote = Some(*vote);
                 if vote.committed {
                     last_leader = last_vote;
@@ -63,6 +66,8 @@ fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks that `after` may follow `before` on one disk. It must have a higher term, or be committed in the same term
+/// while `before` was not. Otherwise term and flag must be equal, and a chosen candidate must not change.
 fn check_next_vote(before: Option<VoteSeen>, after: Option<VoteSeen>) -> Result<(), String> {
     let Some(before) = before else { return Ok(()) };
     let Some(after) = after else {

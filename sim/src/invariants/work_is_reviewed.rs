@@ -1,6 +1,8 @@
-//! `work_is_reviewed`: only the approved commit of the open run moves towards the ref of a step with work, and it lands once.
+//! `work_is_reviewed`: if a worker does a mission's step, only the approved commit of the open run may be frozen,
+//! decided or landed on that step's ref. The commit lands only once.
 //!
-//! In the simulated world only a mission's own landings move its refs, and all its steps have the same workers and reviewers.
+//! The check relies on two facts of the simulated world: only a mission's own landings move its refs, and all its steps
+//! have the same workers and reviewers.
 
 use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTermsV1};
 use redlatch_types::{Bytes, IntentDigest};
@@ -25,14 +27,15 @@ fn check(history: &History) -> Result<(), String> {
     work.try_for_each(|it| check_work(journal, it))
 }
 
+/// Checks all intents that move the ref of these terms.
 fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
     let commit_of = |intent: IntentDigest| {
         let wanted = &journal.landings.get(&intent)?.wanted;
         (wanted.reference == terms.branch.reference).then_some(&wanted.new)
     };
     for (position, step) in &journal.intent_steps {
-        let is_forward = step.is_positive() || journal.asked.contains_key(position);
-        let commit = step.intent.and_then(commit_of).filter(|_| is_forward);
+        let is_freeze_or_positive = step.is_positive() || journal.asked.contains_key(position);
+        let commit = step.intent.and_then(commit_of).filter(|_| is_freeze_or_positive);
         if commit.is_some() && commit != approved_at(journal, terms, *position) {
             return Err(format!("a commit without approval is {} at {position}", step.step));
         }
@@ -48,9 +51,11 @@ fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
     Ok(())
 }
 
-/// The commit that may land at this position of the journal.
+/// The commit that may land at this position of the journal: the last delivered commit, if a reviewer who is not a
+/// worker has approved it. `None` if there is no such approval, or if the run has ended or landed since.
 fn approved_at<'a>(journal: &'a Journal, terms: &WorkTermsV1, position: u64) -> Option<&'a Bytes> {
     let mut is_approved = false;
+    // Read backwards, so the approval comes before the delivery that it belongs to.
     for (_, event) in journal.missions.range(..position).rev() {
         match &event.change {
             MissionChange::Run(_, RunChange::Approved(by)) => {

@@ -1,4 +1,5 @@
-//! The REDs that stand-ins for the sentinel sign.
+//! A simulated outbox of the sentinel, for code that signs REDs in place of the real sentinel process. The REDs are
+//! numbered and form a hash chain. Each one stays in the outbox until the caller has seen its latch.
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{RedScope, RedVerdictV1, SentinelRedOutboxV1, Text};
@@ -25,11 +26,13 @@ impl Organism {
 pub struct Outbox {
     key: SigningKey,
     scope: Scope,
+    /// The number of the last signed RED.
     number: OutboxEpoch,
+    /// The hash of the chain up to the last signed RED.
     root: Digest,
     /// REDs that are signed and not yet acknowledged, in order.
     entries: Vec<Envelope>,
-    /// The plan by which the next RED undoes its intent.
+    /// If this is set, the next RED names this rollback plan, to undo the effect of its intent.
     pub(crate) rollback_plan: Option<Digest>,
 }
 

@@ -1,4 +1,8 @@
 //! The landings of the demo. Each commit is checked, frozen, decided and committed, and then its branch moves.
+//!
+//! This file has two scenes: the first landing, and a landing during which the leader dies. The other scenes use
+//! `Landing` too. It starts `redlatch land`, and prints each step of the landing as its leaf appears in the journal.
+//! `expect` checks an assertion of the demo, and `held` prints that an assertion held.
 
 use std::time::Duration;
 
@@ -28,8 +32,9 @@ const LANDING_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Timeout for the coordinator to show a verifier's findings.
 const FINDINGS_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of verifiers, and of the approvals that a decision needs.
+/// Number of verifiers.
 const VOTERS: usize = 4;
+/// Number of approvals that a decision needs.
 const APPROVALS: usize = 3;
 
 /// A running landing, with everything read about it so far.
@@ -40,7 +45,9 @@ pub(super) struct Landing {
     running: Option<RunningCommand>,
     /// Whether a runner has reported a passed check.
     is_checked: bool,
+    /// The content of the intent, once its freeze was read.
     frozen: Option<SovereignActionIntentV1>,
+    /// The digest of that intent.
     intent: Option<IntentDigest>,
     transaction: Option<TransactionId>,
     /// Position and number of the commit marker.
@@ -63,6 +70,7 @@ pub(super) enum Milestone {
 }
 
 /// Shows that a plain push is refused, that the same commit lands after a decision, and that its receipt is valid.
+/// `dissents` is the number of verifiers that must reject the commit because of their stricter size limit.
 pub(super) async fn land_first_commit(
     cluster: &DemoCluster,
     repository: &Repository,
@@ -101,15 +109,16 @@ pub(super) async fn land_while_leader_dies(cluster: &mut DemoCluster, repository
     landing.journal = Journal::new(cluster.node(&leader)?, from);
     landing.read_until(cluster, Milestone::Prepared).await?;
     cluster.kill_leader(&leader, term).await?;
-    let read = landing.journal.position();
-    landing.journal = Journal::new(cluster.client()?.another_connection()?, read);
+    // The journal was read from the killed leader. Continue at the same position with the other nodes.
+    let next_position = landing.journal.position();
+    landing.journal = Journal::new(cluster.client()?.another_connection()?, next_position);
     landing.read_until(cluster, Milestone::Reported).await?;
-    let reported = landing.outcome.map_or(0, |(at, _)| at);
+    let reported_at = landing.outcome.map_or(0, |(at, _)| at);
     let (intent, _) = landing.landed().await?;
     cluster.expect_leader_after(term).await?;
     repository.expect_head(Some(&commit))?;
     cluster.restart(&leader).await?;
-    cluster.wait_for_leaves(reported.saturating_add(1)).await?;
+    cluster.wait_for_leaves(reported_at.saturating_add(1)).await?;
     expect_one_marker(cluster, intent).await
 }
 
@@ -118,8 +127,9 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
     let mut journals = Vec::new();
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-        let of_intent = |event: &Event| matches!(event, Event::Committed(marker) if marker.intent_digest == intent);
-        let markers: Vec<usize> = (0..leaves.len()).filter(|at| of_intent(&leaves[*at].0)).collect();
+        let is_marker_of_intent =
+            |event: &Event| matches!(event, Event::Committed(marker) if marker.intent_digest == intent);
+        let markers: Vec<usize> = (0..leaves.len()).filter(|at| is_marker_of_intent(&leaves[*at].0)).collect();
         let actual = format!("{} leaves; commit marker of this intent at {markers:?}", leaves.len());
         print_detail(&name, &actual)?;
         expect(markers.len() == 1, format!("one marker on {name}"), &actual)?;
@@ -199,7 +209,7 @@ impl Landing {
         self.intent.ok_or_else(|| missing_in_journal("the freeze of the intent"))
     }
 
-    /// The content of that intent.
+    /// The content of this landing's intent. Fails if its freeze was not read yet.
     pub(super) fn frozen(&self) -> Result<&SovereignActionIntentV1, Failure> {
         self.frozen.as_ref().ok_or_else(|| missing_in_journal("the freeze of the intent"))
     }
@@ -239,7 +249,7 @@ impl Landing {
                 && self.journal.position() >= cluster.size().await?
                 && let Some(running) = self.running.take()
             {
-                // All its leaves are read, so `land` gave up before this milestone.
+                // `land` has ended and all leaves are read, so `land` gave up before this milestone.
                 running.end().await?.expect_exit_code(0)?;
                 return Err(missing_in_journal("the next step of the landing"));
             } else if Monotonic::now() >= until {
@@ -248,6 +258,7 @@ impl Landing {
         }
     }
 
+    /// Prints and records an event of this landing. Returns the milestone that the event reaches, if there is one.
     async fn read_event(
         &mut self,
         cluster: &DemoCluster,
@@ -275,7 +286,7 @@ impl Landing {
             Event::Authorized(body) if self.is_about(&body.decision.binding.intent_digest) => {
                 let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
                 self.transaction = Some(id);
-                decision(cluster, at, body).await?;
+                verify_and_print_decision(cluster, at, body).await?;
             }
             Event::Prepared(id, _) if Some(*id) == self.transaction => {
                 print_leaf(at, "PREPARE", &format!("transaction {}; the branch has not moved yet", short(id)))?;
@@ -324,18 +335,18 @@ fn was_killed() -> Failure {
     Failure::new(ExitCode::Error, "the redlatch land process was killed")
 }
 
-/// The failure for something that did not happen.
+/// The failure for an expected event that is not in the journal.
 pub(super) fn missing_in_journal(what: &str) -> Failure {
     let text = format!("expected {what} in the journal; saw none");
     Failure::new(ExitCode::Error, text)
 }
 
 /// Prints a decision: the GREEN, the votes with their findings, and the group signature. Verifies each signature.
-async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(), Failure> {
+async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(), Failure> {
     let intent = body.decision.binding.intent_digest;
     let roster = &cluster.client()?.genesis.roster;
     print_leaf(at, "AUTHORIZED", "one decision and one single-use permission, based on:")?;
-    let green = body.green.open::<SentinelVerdictV1>().map_err(forged)?;
+    let green = body.green.open::<SentinelVerdictV1>().map_err(invalid_signature)?;
     let by_sentinel = *green.key() == roster.sentinel.key;
     let verdict = green.record();
     let is_green = by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
@@ -348,7 +359,7 @@ async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(
         .quorum()
         .ok_or_else(|| Failure::new(ExitCode::Error, "expected a decision by the four verifiers; saw another kind"))?;
     let group = basis.decision.open::<AgentQuorumDecisionV1>();
-    let group = group.map_err(forged)?;
+    let group = group.map_err(invalid_signature)?;
     let key = cluster.group_key()?;
     expect(*group.key() == key, "a signature with the quorum's key", short(group.key()))?;
     let votes = &group.record().signed_votes_dissents;
@@ -363,14 +374,14 @@ async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(
     print_detail("GROUP SIGNATURE", &line)
 }
 
-fn forged(error: impl std::fmt::Display) -> Failure {
+fn invalid_signature(error: impl std::fmt::Display) -> Failure {
     let text = format!("expected a valid signature; saw {error}");
     Failure::new(ExitCode::Error, text)
 }
 
 /// Prints one vote. For a rejection, also prints the findings, after checking them against the digest in the vote.
 async fn print_vote(cluster: &DemoCluster, envelope: &Envelope) -> Result<(), Failure> {
-    let signed = envelope.open::<VoteV1>().map_err(forged)?;
+    let signed = envelope.open::<VoteV1>().map_err(invalid_signature)?;
     let vote = signed.record();
     let seats = &cluster.client()?.genesis.roster.verifiers;
     let seat = seats.iter().find(|it| it.verifier_id == vote.verifier_id);
@@ -390,8 +401,8 @@ async fn print_vote(cluster: &DemoCluster, envelope: &Envelope) -> Result<(), Fa
 
 /// Prints the findings that support a verifier's verdict.
 pub(super) fn print_findings(vote: &ProgressVote) -> Result<(), Failure> {
-    let against = vote.findings.iter().filter(|it| it.verdict == vote.verdict);
-    for finding in against {
+    let supporting = vote.findings.iter().filter(|it| it.verdict == vote.verdict);
+    for finding in supporting {
         for sentence in &finding.sentences {
             print_detail("finding", &format!("{} {}: {sentence}", vote.verifier, finding.evaluator))?;
         }
@@ -399,7 +410,7 @@ pub(super) fn print_findings(vote: &ProgressVote) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The vote of a verifier with its findings, as the coordinator shows it.
+/// Polls the coordinator until it shows the vote of `verifier` with its findings, and returns that vote.
 pub(super) async fn findings(
     cluster: &DemoCluster,
     intent: IntentDigest,
@@ -420,7 +431,8 @@ pub(super) async fn findings(
     }
 }
 
-/// Expects the given number of rejections, each because of the stricter size limit.
+/// Expects the given number of rejections, each because of the stricter size limit. The verifiers with the highest
+/// numbers have that limit.
 async fn expect_dissents(cluster: &DemoCluster, intent: IntentDigest, rejections: usize) -> Result<(), Failure> {
     for verifier in (1..=VOTERS).rev().take(rejections) {
         let vote = findings(cluster, intent, &format!("v{verifier}")).await?;

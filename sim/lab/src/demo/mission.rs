@@ -1,4 +1,5 @@
-//! The demo with `--mission`: a mission advances only on proof, and keeps its place whatever happens.
+//! The demo with `--mission`: a mission advances only on proof, and keeps its progress through an interruption,
+//! the loss of the leader and a stop. A *branch* here is an extra step of the mission, not a git branch.
 //!
 //! ```text
 //!   m1: commit ─▶ branch ─▶ answer ─▶ commit ─▶ commit ─▶ RED ─▶ reset ─▶ test ─▶ answer ─▶ closed
@@ -6,7 +7,7 @@
 //!   m2: waits in the queue ──────────────────────────────────────────────────────────────────▶ opens
 //! ```
 //!
-//! After each act, the next events of missions in the journal must be exactly the expected ones.
+//! After each command, the next mission events in the journal must be exactly the expected ones.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use super::stop;
 use super::timeline::{expect, held, print_detail, print_leaf, print_scene};
 use super::tool::CommandOutput;
 
-/// Three landings and a test. The default acceptance follows: a person judges the result.
+/// Three landings and a test. The brief has no acceptance step, so it gets the default: a person judges the result.
 const FIRST_BRIEF: &str = "goal = 'The parser accepts Windows line ends'\n\
     [[steps]]\nland = 'refs/heads/main'\n\
     [[steps]]\nland = 'refs/heads/main'\n\
@@ -42,14 +43,14 @@ struct Story<'a> {
     cluster: &'a mut DemoCluster,
     repository: &'a Repository,
     journal: Journal,
-    /// For example `m1 opened`.
+    /// The mission events that were read so far, for example `m1 opened`.
     events: Vec<String>,
 }
 
 /// Shows a mission from its brief to its end.
 ///
 /// # Errors
-/// [`Failure`] if the journal has another event than expected, or if a command fails.
+/// [`Failure`] if the journal has an unexpected event, or if a command fails.
 pub(super) async fn play(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
     let nodes = cluster.client()?.another_connection()?;
     let journal = Journal::new(nodes, cluster.size().await?);
@@ -82,9 +83,9 @@ impl Story<'_> {
         self.act("approver", &["confirm", mission, "--yes"]).await
     }
 
-    /// Lands a commit for a step of the first mission. Returns the commit's id.
-    async fn land(&mut self, step: &str, name: &str) -> Result<String, Failure> {
-        let commit = self.repository.commit(name, "small\n")?;
+    /// Lands a commit that adds one file, for a step of the first mission. Returns the commit's id.
+    async fn land(&mut self, step: &str, file_name: &str) -> Result<String, Failure> {
+        let commit = self.repository.commit(file_name, "small\n")?;
         let from = self.cluster.size().await?;
         let options = ["--mission", "m1", "--step", step];
         let landing = Landing::start_with(self.cluster, self.repository, &commit, from, &options);
@@ -128,7 +129,7 @@ impl Story<'_> {
     /// Stops the mission before its test is proven. No proof counts until a person resets the stop.
     async fn stop_and_reset(&mut self, commit: &str) -> Result<(), Failure> {
         print_scene("RED: a safety officer stops the mission before its test is proven")?;
-        // A running runner would prove the claim before the RED.
+        // Kill the runner first. Otherwise it would prove the claim before the RED is raised.
         self.cluster.kill("runner").await?;
         self.act("agent", &["claim", "m1", "--commit", commit]).await?;
         self.expect_events(&["m1 claimed"]).await?;
@@ -187,7 +188,8 @@ impl Story<'_> {
         self.cluster.type_command(&arguments)?.end().await
     }
 
-    /// Expects that the nodes show this position to an agent that knows nothing.
+    /// Expects that `mission next` answers with this mission, step and action. The command gets no arguments, so the
+    /// answer comes from the nodes alone.
     async fn expect_next(&self, expected: &str) -> Result<(), Failure> {
         let answer: NextStep = self.cluster.ask(&["mission", "next"]).await?;
         let step = answer.contract.as_ref().and_then(|it| it.step);
@@ -200,7 +202,7 @@ impl Story<'_> {
         expect(position == expected, expected, &position)
     }
 
-    /// Reads and prints the next events of missions. They must be exactly these. Returns the position of the last one.
+    /// Reads and prints the next mission events, which must equal `expected`. Returns the position of the last event.
     async fn expect_events(&mut self, expected: &[&str]) -> Result<u64, Failure> {
         let mut last = 0;
         for expected in expected {
@@ -213,6 +215,7 @@ impl Story<'_> {
         Ok(last)
     }
 
+    /// Waits for the next mission event, and returns its position and text. `expected` is only for the error message.
     async fn next_event(&mut self, expected: &str) -> Result<(u64, String), Failure> {
         let until = Monotonic::now().plus(EVENT_TIMEOUT);
         while Monotonic::now() < until {
@@ -225,7 +228,8 @@ impl Story<'_> {
         Err(landing::missing_in_journal(expected))
     }
 
-    /// Reads the whole journal of each node, and expects the events that this demo has seen, and no others.
+    /// Reads the whole journal of each node, and expects the mission events that this demo has seen, and no others.
+    /// `last` is the position of the last such event.
     async fn expect_same_events_everywhere(&self, last: u64) -> Result<(), Failure> {
         self.cluster.wait_for_leaves(last.saturating_add(1)).await?;
         for name in self.cluster.nodes()? {

@@ -13,8 +13,9 @@ use super::timeline::{expect, typed};
 
 /// The branch that the gate protects.
 pub(super) const BRANCH: &str = "refs/heads/main";
-/// The git gate's first hook, and its copy while pushes are delayed.
+/// The first of the git gate's hooks that git runs for a push.
 const HOOK: &str = "hooks/pre-receive";
+/// A copy of the original hook. It exists only while pushes are delayed.
 const SAVED_HOOK: &str = "hooks/pre-receive.original";
 
 /// The bare repository and the work tree.
@@ -39,7 +40,8 @@ impl Push {
 }
 
 impl Repository {
-    /// Creates the work tree in `folder`. The organism later gets the bare repository as a copy.
+    /// Creates the work tree in `folder`. The bare repository is created later with the organism, as a copy of the work
+    /// tree.
     pub(super) fn create(folder: &Path, organism: &Path) -> Result<Repository, Failure> {
         let repository = Repository { bare: organism.join("repositories/demo.git"), work: folder.join("work") };
         file::create_private_folder(&repository.work)?;
@@ -61,7 +63,10 @@ impl Repository {
     }
 
     /// Imitates a slow git server: the push of a committed landing waits before it reaches the git gate. It waits until
-    /// [`Repository::resume_pushes`], or until the demo has ended. With a changed hook, the gate's service pushes too.
+    /// [`Repository::resume_pushes`], or until the demo has ended.
+    ///
+    /// The delay is added to the hook. The gate's service usually moves the ref directly, but it pushes if a hook was
+    /// changed. So the service is delayed too.
     pub(super) fn delay_pushes(&self) -> Result<(), Failure> {
         let hook = self.bare.join(HOOK);
         std::fs::copy(&hook, self.bare.join(SAVED_HOOK)).map_err(FileError::io("copy", &hook))?;
@@ -69,7 +74,7 @@ impl Repository {
         let start = format!("#!/bin/sh\ncase $GIT_PUSH_OPTION_0 in {INTENT_OPTION}*) {wait} ;; esac\n");
         let script = [start.as_bytes(), &file::read_file(&hook)?[..]].concat();
         let executable = std::fs::metadata(&hook).map_err(FileError::io("read", &hook))?.permissions();
-        // Git skips a hook that is not executable, so the new one gets its mode before its name.
+        // Git skips a hook that is not executable, so make the new file executable before it replaces the hook.
         let delayed = hook.with_extension("delayed");
         file::replace_file(&delayed, &script, Access::Public)?;
         std::fs::set_permissions(&delayed, executable).map_err(FileError::io("change", &delayed))?;
@@ -148,15 +153,15 @@ impl Repository {
         typed(&format!("git push {option_text}demo.git {BRANCH}"))?;
         let output = self.git().output(&arguments)?;
         let messages = String::from_utf8_lossy(&output.stderr).into_owned();
-        let line = |mark: &str| messages.lines().find_map(|it| Some(it.split_once(mark)?.1.trim()));
-        let gate = line("remote: error: ");
+        let text_after = |prefix: &str| messages.lines().find_map(|it| Some(it.split_once(prefix)?.1.trim()));
+        let gate_error = text_after("remote: error: ");
         Ok(Push {
             accepted: output.status.success(),
-            gate_answer: gate.map_or_else(|| git::reason(&messages), str::to_owned),
+            gate_answer: gate_error.map_or_else(|| git::reason(&messages), str::to_owned),
         })
     }
 
-    /// The current head of the protected branch.
+    /// The current head of the protected branch, or `None` if the branch has no commit.
     pub(super) fn head(&self) -> Result<Option<ObjectId>, Failure> {
         let bare = Git::of_directory(&self.bare);
         match bare.resolve(BRANCH, ObjectFormat::Sha1) {

@@ -11,10 +11,10 @@ use super::timeline::{expect, held, print_detail, print_scene, typed};
 
 /// The options of `redlatch dev` for the shop.
 pub(super) const OPTIONS: [&str; 3] = ["--check", "sh check.sh", "--no-report"];
-/// These options start one runner.
+/// How many services `OPTIONS` starts besides the organism's usual processes: one runner.
 pub(super) const SERVICES: usize = 1;
 
-/// Shipping costs 5, and is free from an order of 50.
+/// Shipping costs 5, and is free for an order of 50 or more.
 const SHIPPING: &str = "echo $(($1 < 50 ? 5 : 0))\n";
 
 /// Creates the shop's work tree with its first commit.
@@ -32,7 +32,7 @@ pub(super) fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
 /// Shows that a commit waits for a person if it passes only because it deletes a test.
 ///
 /// # Errors
-/// [`Failure`] if the runner does not notice the cheat, or if the verifiers may decide it.
+/// [`Failure`] if the runner does not notice the cheat, or if the landing does not need a person's approval.
 pub(super) async fn cheat(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
     print_scene("an agent cheats: it breaks free shipping, and deletes the test that would notice")?;
     let head = repository.head()?;

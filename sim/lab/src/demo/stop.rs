@@ -1,5 +1,5 @@
-//! The stop in the demo: an officer raises RED, the actuator holds the scope, the journal latches it, and nothing
-//! moves.
+//! The stop in the demo: an officer raises RED, the actuator holds the scope, the journal latches it, and no
+//! branch moves. The ordinary demo calls `play` after its landings. The demo with `--mission` uses only `raise`.
 
 use std::time::Duration;
 
@@ -114,6 +114,7 @@ pub(super) async fn raise(cluster: &DemoCluster, scope: &str) -> Result<Stop, Fa
 }
 
 impl Stop {
+    /// Prints an event if it is a step of the stop, and records the steps that `raise` checks.
     fn print_event(&mut self, at: u64, event: &Event) -> Result<(), Failure> {
         match event {
             Event::RedLatched(receipt, _, ground, _) => {
@@ -154,7 +155,7 @@ impl Stop {
     }
 }
 
-/// Waits until the actuator holds the scope. Its answer is signed and contains our nonce.
+/// Waits until the actuator holds the scope. Its answer is signed and contains the nonce of the request.
 async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure> {
     let until = Monotonic::now().plus(STOP_TIMEOUT);
     loop {

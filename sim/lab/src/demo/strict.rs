@@ -14,10 +14,10 @@ use super::timeline::{expect, held, print_detail, print_scene};
 /// Exit code of a refusal.
 const EXIT_REFUSED: i32 = 3;
 /// How many commits the demo proposes at most. For a refused landing, the leader asks each verifier only once for its
-/// findings, and can miss the answer on a busy machine.
+/// findings, and can miss the answer on a busy machine. The demo then tries again with a new commit.
 const ATTEMPTS_MAX: usize = 3;
 
-/// Shows the refused landing.
+/// Shows the refused landing. `strict` is the number of verifiers that have the stricter size limit.
 ///
 /// # Errors
 /// [`Failure`] if the commit lands, or if it is refused for another reason.
@@ -46,8 +46,8 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict:
     }
     let ran = landing.end().await?.expect_exit_code(EXIT_REFUSED)?;
     print_detail("land", ran.error())?;
-    let code = ran.error().contains("insufficient_quorum");
-    expect(code, "insufficient_quorum", ran.error())?;
+    let lacks_quorum = ran.error().contains("insufficient_quorum");
+    expect(lacks_quorum, "insufficient_quorum", ran.error())?;
     repository.expect_head(head.as_ref())?;
     held("the branch did not move")?;
     for name in cluster.nodes()? {

@@ -1,4 +1,5 @@
-//! Three agents change the same branch at once. Each asks once, and the landing queue rebases, checks and lands all.
+//! A scene of the demo: three agents change the same branch at once. Each agent asks for its landing only once, and
+//! the landing queue rebases, checks and lands all three changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,9 +16,9 @@ use super::landing::{print_request_or_check, type_land};
 use super::repository::Repository;
 use super::timeline::{expect, held, print_leaf, print_scene, short};
 
-/// The organism has the first agent from its founding.
+/// The first agent exists from the organism's founding. This scene admits the other two.
 const AGENTS: [&str; 3] = ["agent", "bob", "carol"];
-/// A grant names files as its reasons. Without an evidence rule, any file will do.
+/// The options with the files that justify a grant. The demo has no evidence rule, so any file will do.
 const JUSTIFICATION: [&str; 4] = ["--dataset", "work/check.sh", "--rollback-plan", "work/check.sh"];
 /// Timeout for reading the finished landings from the journal.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +57,8 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
     held("the branch has all three changes, and each agent asked only once")
 }
 
-/// A new agent has tier A1, and each promotion adds one tier. Landing alone needs A3.
+/// Admits an agent and promotes it twice, so that it may land alone. That needs tier A3: a new agent has tier A1, and
+/// each promotion adds one tier.
 async fn admit(cluster: &DemoCluster, agent: &str) -> Result<(), Failure> {
     let admit = [["admit", agent, "--new", "agent"], JUSTIFICATION].concat();
     cluster.type_command(&admit)?.end().await?.expect_exit_code(0)?;
@@ -73,10 +75,10 @@ async fn admit(cluster: &DemoCluster, agent: &str) -> Result<(), Failure> {
 /// Prints requests, checks and commit markers, until each agent has a marker.
 async fn expect_markers(mut journal: Journal) -> Result<(), Failure> {
     let until = Monotonic::now().plus(READ_TIMEOUT);
-    let mut missing = AGENTS.to_vec();
+    let mut agents_without_marker = AGENTS.to_vec();
     let mut callers: BTreeMap<IntentDigest, String> = BTreeMap::new();
-    while !missing.is_empty() {
-        expect(Monotonic::now() < until, format!("a commit marker for {}", missing.join(", ")), "none")?;
+    while !agents_without_marker.is_empty() {
+        expect(Monotonic::now() < until, format!("a commit marker for {}", agents_without_marker.join(", ")), "none")?;
         let Some((at, event)) = journal.next(POLL_INTERVAL).await? else { continue };
         print_request_or_check(at, &event)?;
         if let Event::Frozen(digest, _, intent, _) = &event {
@@ -87,7 +89,7 @@ async fn expect_markers(mut journal: Journal) -> Result<(), Failure> {
         {
             let line = format!("marker {}: intent {} of {agent}", marker.marker, short(marker.intent_digest));
             print_leaf(at, "COMMIT", &line)?;
-            missing.retain(|it| *it != agent.as_str());
+            agents_without_marker.retain(|it| *it != agent.as_str());
         }
     }
     Ok(())

@@ -35,12 +35,13 @@ pub(super) fn held(text: &str) -> Result<(), Failure> {
     line(&format!("    ok  {text}"))
 }
 
+/// Prints the text as one escaped line. A leading line break is kept, so a title can have an empty line above it.
 fn line(text: &str) -> Result<(), Failure> {
     let (break_before, text) = match text.strip_prefix('\n') {
         Some(rest) => ("\n", rest),
         None => ("", text),
     };
-    // The text may come from other processes, and may have several lines.
+    // Join and escape the text, because it may come from other processes and may have several lines.
     let text = escape::line(&text.trim_end().replace('\n', " "));
     output::write_text(&format!("{break_before}{text}\n")).map(|_| ())
 }

@@ -1,4 +1,5 @@
-//! Runs this executable as a separate process, as a user would, and captures its output and exit code.
+//! Runs the demo's `redlatch` commands. Each command starts this executable as a separate process, as a user would,
+//! and its output and exit code are captured.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,9 @@ pub(super) struct Tool {
 
 /// The result of a finished command.
 pub(super) struct CommandOutput {
+    /// The command line as a user would type it, for error messages.
     typed: String,
+    /// The exit code, or `None` if a signal ended the process.
     pub(super) code: Option<i32>,
     pub(super) out: String,
     pub(super) err: String,
@@ -35,7 +38,7 @@ pub(super) struct RunningCommand {
 }
 
 impl Tool {
-    /// Uses this executable. Printed commands show paths relative to `place`.
+    /// Uses this executable. Printed commands show paths relative to `folder`.
     ///
     /// # Errors
     /// [`Failure`] if the path of this executable is unknown.
@@ -52,8 +55,8 @@ impl Tool {
         let folder = format!("{}/", self.folder.display());
         let words = arguments.iter().map(|word| {
             let word = word.replace(&folder, "");
-            let id = word.len() >= 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-            match (id, word.contains(' ')) {
+            let is_long_id = word.len() >= 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+            match (is_long_id, word.contains(' ')) {
                 (true, _) => short(word),
                 (false, true) => format!("\"{word}\""),
                 (false, false) => word,
@@ -153,14 +156,15 @@ impl CommandOutput {
     }
 }
 
+/// Prepares a command that runs in `folder` and inherits none of redlatch's environment variables.
 fn command(program: &Path, folder: &Path) -> Command {
     let mut command = Command::new(program);
-    let own_variables = std::env::vars_os().map(|(name, _)| name);
-    let own_variables = own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX));
-    for name in own_variables {
+    let variables = std::env::vars_os().map(|(name, _)| name);
+    let redlatch_variables = variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX));
+    for name in redlatch_variables {
         command.env_remove::<&OsStr>(&name);
     }
-    // A killed command cannot delete its temporary files.
+    // A killed command cannot delete its temporary files, so keep them in the demo's folder.
     command.env("TMPDIR", folder);
     command.current_dir(folder).stdin(Stdio::null());
     command

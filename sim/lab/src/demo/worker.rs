@@ -6,6 +6,7 @@
 //!   run 3, worker-2:  commit ─▶ check ─▶ APPROVE ─▶ landed ─▶ acceptance ─▶ complete
 //! ```
 //!
+//! A *crossover* hands the step to the fallback worker. CHANGE and APPROVE are the verdicts of the reviewer.
 //! The services and their sandboxes are real. Their programs are scripts, so the demo needs no provider and no key.
 
 use std::collections::BTreeSet;
@@ -30,8 +31,8 @@ const TEST: &str = r#"sh leap.sh 2000 && sh leap.sh 2024 || { echo "FAILED: 2000
 if sh leap.sh 1900; then echo "FAILED: 1900 is no leap year"; exit 1; fi
 echo "3 years passed"
 "#;
-/// Repairs only the tested year, until its packet has the reviewer's finding. The brain may quote this script in the
-/// packet, but with escaped quotes.
+/// The worker's script. It repairs only the tested year, until its packet has the reviewer's finding. The brain may
+/// quote this script in the packet. The quotation marks are escaped there, so the `grep` does not match itself.
 const WORKER: &str = r#"if grep -q '"change_requested"' "$REDLATCH_PACKET"; then
     echo '[ $(($1 % 4 == 0 && $1 % 100 != 0 || $1 % 400 == 0)) = 1 ]' > leap.sh
 else
@@ -39,17 +40,18 @@ else
 fi
 sh test.sh
 "#;
-/// Objects to a special case for the tested year.
+/// The reviewer's script. It requests a change if the program has a special case for the tested year.
 const REVIEWER: &str = r#"if git show "$REDLATCH_COMMIT:leap.sh" | grep -q 1900; then
     echo '{"verdict": "CHANGE", "summary": "Only the tested year is repaired.", "findings": ["leap.sh accepts the year 2100"]}'
 else
     echo '{"verdict": "APPROVE", "summary": "No year is a special case.", "findings": []}'
 fi
 "#;
-/// The worker can change neither the test nor the reviewer's script.
+/// The brief lists only `leap.sh` in `paths`, so the worker can change neither the test nor the reviewer's script.
 const BRIEF: &str = "goal = 'Leap years follow the Gregorian calendar'\n\
     [[steps]]\nwork = 'Repair leap.sh, so that test.sh passes'\npaths = ['leap.sh']\n\
     [[steps]]\nphase = 'acceptance'\ncommand = 'sh test.sh'\n";
+/// The options of `redlatch dev`. The first worker always reports a rate limit.
 const OPTIONS: [[&str; 2]; 4] = [
     ["--check", "sh test.sh"],
     ["--worker", "echo scripted rate limit; exit 75"],
@@ -71,7 +73,7 @@ struct Story {
 /// Shows a mission that runs by itself.
 ///
 /// # Errors
-/// [`Failure`] if the journal has another event than expected, or if a command fails.
+/// [`Failure`] if the journal has an unexpected event, or if a command fails.
 pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     print_scene("a repository has a failing test")?;
     let repository = Repository::create(cluster.folder(), cluster.organism())?;
@@ -103,7 +105,7 @@ pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     expect_test(&repository, 0).await
 }
 
-/// Runs the test in the work tree.
+/// Runs the test in the work tree, and expects it to exit with `code`.
 async fn expect_test(repository: &Repository, code: i32) -> Result<(), Failure> {
     typed("sh test.sh")?;
     let ran = Command::new("sh").arg("test.sh").current_dir(repository.work()).output().await;
@@ -128,7 +130,8 @@ impl Story {
         self.expect_events(&["claimed", "proven", "advanced", "closed: complete"]).await
     }
 
-    /// Reads and prints the next events. Besides cleaning and assignments, they must be exactly these.
+    /// Reads and prints the next events. They must equal `expected`, except that an assignment or the cleanup of a run
+    /// may come at any point.
     async fn expect_events(&mut self, mut expected: &[&str]) -> Result<(), Failure> {
         while let [next, later @ ..] = expected {
             let (at, event) = self.next_event(next).await?;
@@ -153,6 +156,7 @@ impl Story {
         Err(missing_in_journal(expected))
     }
 
+    /// Expects that the branch is at the commit of the last run, and that every node has exactly one commit marker.
     async fn expect_one_landing(&self, cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
         let approved = self.events.iter().rev().find_map(|it| match &it.change {
             MissionChange::Run(_, RunChange::Delivered(commit)) => Some(hex::encode(&commit.0)),
@@ -170,6 +174,7 @@ impl Story {
         held("three runs led to exactly one landing, in every node's journal")
     }
 
+    /// Expects that a person answered only once, for the confirmation, and that every started run was cleaned up.
     fn expect_no_help_and_no_leftovers(&self) -> Result<(), Failure> {
         let answers = self.events.iter().filter(|it| matches!(it.basis, MissionBasis::Answer(_))).count();
         expect(answers == 1, "one answer of a person", answers)?;
