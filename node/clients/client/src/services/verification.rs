@@ -155,7 +155,9 @@ impl Verification<'_> {
                 let text = failure.text + ". The journal has recorded the failure";
                 Err(Failure { text, cause: Some(FailureCause::ClaimDisproven), ..failure })
             }
-            (Err(_), Some(failure)) => Err(Failure { text: failure.text + ". Nothing was sent", ..failure }),
+            (Err(_), Some(failure)) => {
+                Err(Failure { text: failure.text + ". The journal has not confirmed the failure", ..failure })
+            }
         }
     }
 
