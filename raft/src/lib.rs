@@ -28,7 +28,7 @@
 //! | modules | hold |
 //! |---|---|
 //! | [`node`] | one node: it opens the store and starts everything else |
-//! | `rpc` | Raft's calls to the peers, and the answers to theirs |
+//! | `rpc` | Raft's calls to the peers, and the server that answers their calls |
 //! | `tasks` | the work of a running node |
 //! | [`shared`], `recovery` | the parts of a running node; the store of a stopped node |
 //! | `apply`, `leader` | the state machine and snapshots; waiting commands and complaints |

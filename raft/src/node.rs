@@ -1,9 +1,9 @@
 //! One node of the cluster: opens its store, starts Raft with all tasks around it, and offers what
 //! the client API needs.
 //!
-//! Order at boot: open (nothing is sent) ▸ serve the peer service ▸ start. `start` first asks the
-//! peers what they remember of this node's disk (`Hello`). If they remember more than the disk
-//! holds, the disk has lost data, and Raft does not run. This file judges no command.
+//! `redlatch-node` boots a node in three steps: it calls `open`, which sends nothing, serves the peer service, and
+//! calls `start`. `start` first asks the peers what they remember of this node's disk (`Hello`). If they remember more
+//! than the disk holds, the disk has lost data, and the node must not vote. This file judges no command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -68,11 +68,10 @@ pub struct RaftNodeConfig<E> {
     pub name: Name,
     /// Its store.
     pub engine: E,
-    /// The first record of the journal, signed by the offline root key. Its roster is used until
-    /// the genesis is applied. A node that this roster does not name joins later. It waits until a
-    /// majority knows it from a newer roster.
+    /// The first record of the journal, signed by the offline root key. Its roster is used until the genesis is
+    /// applied. A node that is not in this roster joins later: it waits until a majority has a newer roster with it.
     pub genesis: Envelope,
-    /// Its three keys.
+    /// Its three signing keys: the log key and the cosigner key for tree heads, and the key for records.
     pub keys: NodeSigningKeys,
     /// `host:port` of the other nodes, by name. It may also name nodes that join later.
     pub peers: BTreeMap<String, String>,
@@ -139,7 +138,7 @@ pub enum RaftRole {
 pub struct RaftMetrics {
     /// This node.
     pub node_id: NodeId,
-    /// This boot's number.
+    /// How often the node has booted with this disk, this boot included.
     pub incarnation: u64,
     /// Its role.
     pub role: RaftRole,
@@ -215,12 +214,12 @@ impl<E: Engine> RaftNode<E> {
         let origin = *beginning.trust.policy().origin();
         let history = beginning.history();
         let cosigner_name = origin.cosigner_name(name.as_str())?;
-        let verifiers = HeadKeys::new(origin, beginning.trust.roster())?;
+        let roster_keys = HeadKeys::new(origin, beginning.trust.roster())?;
         let log_store = LogStore::open(engine.clone())?;
         let (offload, archive) = Offload::open(engine.clone(), config.archive)?;
         let rejoined = Arc::new(RejoinRecord::open(engine)?);
         let cosigner =
-            Arc::new(Cosigner::open(own_id, config.keys.clone(), verifiers, cosigner_name, archive.clone())?);
+            Arc::new(Cosigner::open(own_id, config.keys.clone(), roster_keys, cosigner_name, archive.clone())?);
         let machine =
             StateMachine::open(&log_store, (config.node_id, beginning), Arc::clone(&cosigner), Arc::clone(&rejoined))
                 .await?;
@@ -271,11 +270,11 @@ impl<E: Engine> RaftNode<E> {
         NodeId(self.shared.own_id)
     }
 
-    /// Proposes `command` and waits at most `deadline` for its outcome. A proposed command
-    /// continues if the caller gives up or drops the future.
+    /// Proposes `command` and waits at most `deadline` for its outcome. A proposed command continues if the caller
+    /// gives up or drops the future.
     ///
     /// # Errors
-    /// [`ProposeError`]. Only with `Indeterminate` the command may have taken effect.
+    /// [`ProposeError`]. The command may have taken effect only if the error is `Indeterminate`.
     pub async fn propose(
         &self,
         class: Class,
@@ -299,8 +298,7 @@ impl<E: Engine> RaftNode<E> {
         }
     }
 
-    /// The position up to which this node has applied the journal. It may lag. See
-    /// [`RaftNode::read_point`].
+    /// The position up to which this node has applied the journal. It may lag. See [`RaftNode::read_point`].
     pub fn applied_position(&self) -> AppliedPosition {
         self.shared.machine.applied_position()
     }
@@ -315,7 +313,7 @@ impl<E: Engine> RaftNode<E> {
         self.shared.machine.read(query)
     }
 
-    /// Waits until this node's state is at least as new as this call. A majority confirms that.
+    /// Waits until this node has applied everything that was committed before this call. A majority confirms that.
     ///
     /// # Errors
     /// [`ReadPointError`] if the state may be stale. No permission may rest on it then.
@@ -390,13 +388,12 @@ impl<E: Engine> RaftNode<E> {
         &self.shared.cosigner
     }
 
-    /// Sets whether the cosigner withholds heads with new positive markers.
+    /// Sets whether the cosigner withholds its signature from heads with new events that permit something.
     pub async fn hold_cosigning(&self, hold: CosignHold) -> Result<(), StorageFault> {
         self.shared.machine.hold(hold).await
     }
 
-    /// The evidence, if this node has seen two histories. It is then degraded and cosigns nothing
-    /// more.
+    /// The evidence, if this node has seen two histories. The node is then degraded and cosigns nothing more.
     pub fn fork(&self) -> Option<Fork> {
         self.shared.cosigner.fork()
     }
@@ -423,7 +420,8 @@ impl<E: Engine> RaftNode<E> {
 
     /// Metrics for operators.
     pub fn metrics(&self) -> RaftMetrics {
-        // A borrow is a read lock. A second one, as in `standing`, would wait behind openraft's next write for ever.
+        // Clone the metrics, to release their read lock at once. `standing` takes that lock again, and would deadlock
+        // if openraft had begun to wait for the write lock in between.
         let metrics = self.raft.metrics().borrow_watched().clone();
         RaftMetrics {
             node_id: self.node_id(),
@@ -457,7 +455,7 @@ impl<E: Engine> RaftNode<E> {
         self.shared.standing()
     }
 
-    /// Receipts of all roster changes, in order, each under the previous roster.
+    /// Receipts of all roster changes, in order, each signed by the previous roster.
     pub fn chain(&self) -> Result<Vec<Receipt>, StorageFault> {
         crate::heads::chain::links(self.shared.log_store.engine())
     }
@@ -472,22 +470,20 @@ impl<E: Engine> RaftNode<E> {
         forward::forward(&self.shared, command).await;
     }
 
-    /// Waits for the next command that a peer has forwarded. It is not checked yet. Only one task
-    /// may call this.
+    /// Waits for the next command that a peer has forwarded. It is not checked yet. Only one task may call this.
     pub async fn forwarded_reds(&self) -> Vec<u8> {
         self.shared.forwarded.next().await
     }
 
-    /// Deposes a leader that keeps a RED or a clock tick out of the journal. Runs until openraft
-    /// stops. `unlatched` returns the REDs that this node holds and the given state has not
-    /// latched.
+    /// Deposes a leader that keeps a RED or a clock tick out of the journal. Runs until openraft stops.
+    /// `unlatched` returns the REDs that this node holds and the given state has not latched.
     pub async fn watch_leader(&self, unlatched: impl Fn(&State) -> Option<Unlatched>) {
         depose::watch_leader(Arc::clone(&self.shared), self.raft.clone(), unlatched).await;
     }
 
-    /// Gives the lead to a fit node whenever this node leads and is not fit. Runs until openraft
-    /// stops. `is_fit` finds out whether this node could do a leader's work, also for its peers. It
-    /// must answer within two seconds, and must not own this node.
+    /// Gives the lead to a fit node whenever this node leads and is not fit. Runs until openraft stops.
+    /// `is_fit` finds out whether this node could do a leader's work. It is also called when a peer asks. It must
+    /// answer within two seconds. The node stores it, so it must hold no strong reference to this node.
     pub async fn hand_over_when_unfit(&self, is_fit: impl Fn() -> BoxFuture<'static, bool> + Send + Sync + 'static) {
         if self.shared.fitness.set(Box::new(is_fit)).is_ok() {
             handover::when_unfit(&self.shared, &self.raft).await;
@@ -499,8 +495,7 @@ impl<E: Engine> RaftNode<E> {
         handover::before_stop(&self.shared, &self.raft).await;
     }
 
-    /// Whether this node leads, openraft's membership is the roster, and `node` has nearly the whole
-    /// log.
+    /// Whether this node leads, openraft's membership equals the roster, and `node` has nearly the whole log.
     pub fn is_ready_with(&self, node: NodeId) -> bool {
         let mut caught_up = handover::caught_up(&self.shared, &self.raft).chain([self.shared.own_id]);
         self.leads() && self.shared.step() == Some(Step::Followed) && caught_up.any(|it| it == node.0)
@@ -551,6 +546,7 @@ impl<E: Engine> OpenedNode<E> {
             .await
             .map_err(|hello::RolledBack { peer, row }| StartError::RolledBack { peer: NodeId(peer), row })?;
         if let Some(floor) = floor {
+            // The disk has lost data, and the node rejoins. Raise its vote above all that it may have promised.
             let mut batch = WriteBatch::new();
             shared.rejoined.begin(&mut batch);
             shared.memory.raise(&floor, batch).await?;
@@ -609,8 +605,8 @@ async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
         if !is_this_node(&roster, NodeId(shared.own_id), &shared.name, &shared.keys) {
             return shared.alarm.raise(FatalCause::NotThisNode);
         }
-        let (new, failed) = shared.links.follow(&shared.known_roster(), &still_used);
-        for session in new {
+        let (new_sessions, failed) = shared.links.follow(&shared.known_roster(), &still_used);
+        for session in new_sessions {
             world::spawn(exchange::offer_heads(Arc::clone(&shared), session));
         }
         for error in failed {
@@ -632,7 +628,8 @@ async fn watch_storage<E: Engine>(shared: Arc<Shared<E>>) {
     shared.alarm.raise(FatalCause::Storage(fault));
 }
 
-/// Publishes changes of the role. Raises the alarm when openraft stops by itself, and stops openraft when the alarm is raised.
+/// Publishes changes of the role. Raises the alarm, which ends the process, when openraft stops by itself. Stops
+/// openraft when the alarm is raised.
 async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
     let mut metrics = raft.metrics();
     let stopped = async {
@@ -646,7 +643,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
             shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
             match running_state {
                 Ok(()) => {}
-                // openraft also reports a plain stop after its state machine has panicked.
+                // openraft also reports `Stopped` after a panic, so a stop is normal only if it was requested.
                 Err(openraft::errors::Fatal::Stopped) if shared.is_stopping.load(Ordering::Acquire) => return None,
                 Err(fatal) => return Some(fatal.to_string()),
             }
@@ -670,7 +667,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
     shared.role_changes.send_replace(());
 }
 
-/// Whether the roster's entry for this number, if there is one, describes this node.
+/// Whether the roster has this node's name and keys under `id`. Also `true` if the roster has no such node.
 fn is_this_node(roster: &RosterV1, id: NodeId, name: &Name, keys: &NodeSigningKeys) -> bool {
     let node = roster.node(id);
     node.is_none_or(|node| node.name == *name && keys.are_of(node))

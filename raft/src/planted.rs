@@ -1,5 +1,8 @@
 //! Planted bugs: checks of this crate that a simulated run can switch off. They prove that the
 //! simulation notices a missing check. A real node never switches them off.
+//!
+//! A simulated run can also make a node *hostile*: as leader it then leaves out REDs, or holds the journal's clock
+//! back. Such runs test that the other nodes depose it.
 
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
@@ -65,7 +68,7 @@ redlatch_types::planted_bugs! {
 pub const HOSTILE: u64 = 1;
 
 impl Hostile {
-    /// Whether this node acts this way.
+    /// Whether this hostile action is switched on, and `node` is the hostile node.
     pub(crate) fn applies_to(self, node: u64) -> bool {
         self.planted() && node == HOSTILE
     }
@@ -75,11 +78,12 @@ impl Hostile {
         if Hostile::HoldsTimeBack.applies_to(node) { 0 } else { real_ms }
     }
 
-    /// Whether this node leaves out a command.
+    /// Whether `node` is hostile, and keeps this command out of the journal.
     pub(crate) fn leaves_out(node: u64, is_red: bool, command: &[u8]) -> bool {
         let is_tick = || matches!(RawCommand::from_canonical(command), Ok(RawCommand::Tick(..)));
         let keeps_reds = Hostile::KeepsReds.applies_to(node) || Hostile::AllKeepReds.planted();
         let keeps_ticks = Hostile::KeepsTime.applies_to(node) || Hostile::HoldsTimeBack.applies_to(node);
-        is_red && keeps_reds || keeps_ticks && is_tick()
+        let leaves_out_red = is_red && keeps_reds;
+        leaves_out_red || keeps_ticks && is_tick()
     }
 }

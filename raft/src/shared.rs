@@ -1,4 +1,8 @@
 //! The state that all tasks of one node share. It also checks the identity of calling peers.
+//!
+//! Three lists of nodes appear here. The *applied roster* is that of this node's journal. The *known roster* may be
+//! newer, if peers have proven later changes. The *membership* is openraft's own list, which follows the applied roster
+//! in *steps*, one node at a time.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -85,6 +89,7 @@ pub struct Shared<E: Engine> {
     /// All leaves, also those that have left the store.
     pub(crate) archive: Archive<E>,
     pub(crate) offload: Offload,
+    /// The peer table: what this node remembers of each node's disk.
     pub(crate) memory: PeerMemory<E>,
     pub(crate) machine: StateMachine<E>,
     pub(crate) cosigner: Arc<Cosigner<E>>,
@@ -103,11 +108,11 @@ pub struct Shared<E: Engine> {
     pub(crate) is_handing_over: AtomicBool,
     /// Whether this process has acknowledged an entry to a leader.
     pub(crate) has_followed: AtomicBool,
-    /// The node to which this one has last handed over, and the vote under which it led then.
+    /// The node to which this node has last handed the lead, and this node's own vote as leader at that time.
     pub(crate) successor: Mutex<Option<(u64, Vote)>>,
     /// The peers that have confirmed the last read point. Empty after a failure.
     pub(crate) read_point_peers: Mutex<Vec<u64>>,
-    /// Set by the owner of this node. Without it the node takes over from no leader.
+    /// Set by `RaftNode::hand_over_when_unfit`. Without a probe, this node always reports that it is not fit to lead.
     pub(crate) fitness: OnceLock<FitnessProbe>,
     /// REDs that peers have forwarded.
     pub(crate) forwarded: Forwarded,
@@ -115,12 +120,12 @@ pub struct Shared<E: Engine> {
     pub(crate) complaints: LeaderComplaints,
     /// Changes with this node's role, term, leader or membership.
     pub(crate) role_changes: watch::Sender<()>,
+    /// Raising the alarm ends the process.
     pub(crate) alarm: Alarm,
     /// Whether this process has asked openraft to stop.
     pub(crate) is_stopping: AtomicBool,
-    /// Voters that have not confirmed yet that they remember nothing of this disk. Until then the
-    /// disk must not vote or accept entries. Only a production organism's empty disk and a restored
-    /// disk need this.
+    /// Voters that have not confirmed yet that they remember nothing of this disk. Until this set is empty, the node
+    /// must not vote or accept entries. Only a production organism's empty disk and a restored disk need this.
     pub(crate) unconfirmed_by: Mutex<BTreeSet<u64>>,
     /// Set once the peers have confirmed that this disk has lost no data.
     pub(crate) raft: OnceLock<Raft<E>>,
@@ -142,7 +147,7 @@ impl RejoinedNodes {
         self.lock().contains(&node)
     }
 
-    /// Forgets the nodes that `keep` does not accept, and returns the others.
+    /// Forgets the nodes for which `keep` is false, and returns the remaining nodes.
     pub(crate) fn retain(&self, keep: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         let mut nodes = self.lock();
         nodes.retain(|node| keep(*node));
@@ -170,8 +175,8 @@ impl<E: Engine> Shared<E> {
         self.raft.get().ok_or_else(|| Status::unavailable("this node has not started yet"))
     }
 
-    /// Takes the rows of a peer's table, which say what the peer remembers of each node's disk. If
-    /// it remembers more of this node than the disk ever had, the process stops.
+    /// Merges the rows of a peer's table, which say what the peer remembers of each node's disk. If
+    /// the peer remembers more of this node than the disk ever had, the process stops.
     pub(crate) fn merge_rows(&self, rows: Vec<v1::PeerRow>) -> Result<(), Status> {
         let table = wire::rows_in(rows)?;
         let roster_nodes: BTreeSet<u64> = Seats::of(&self.known_roster()).all();
@@ -181,7 +186,7 @@ impl<E: Engine> Shared<E> {
         })
     }
 
-    /// Whether this leader neither writes nor campaigns, so that another node can lead.
+    /// Whether this node is handing the lead to another node. Meanwhile it neither writes nor campaigns.
     pub(crate) fn is_handing_over(&self) -> bool {
         self.is_handing_over.load(Ordering::Relaxed)
     }
@@ -194,7 +199,7 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// For this long after a message of its leader, a follower gives no vote.
+    /// Returns the length of a leader's *lease*. For this long after a message of its leader, a follower gives no vote.
     pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.timing.election_ms_max)
     }
@@ -209,8 +214,8 @@ impl<E: Engine> Shared<E> {
     }
 
     /// Whether `node` takes part in elections: as a voter of the roster, or as a voter of
-    /// openraft's membership, which follows the roster later. During a joint step Raft needs
-    /// majorities of both.
+    /// openraft's membership, which follows the roster later. While the voters change, Raft needs majorities of both
+    /// the old and the new voters.
     pub(crate) fn accepts_candidate(&self, node: u64) -> bool {
         Seats::of(&self.known_roster()).voters.contains(&node)
             || self.membership().voter_ids().any(|voter| voter == node)
@@ -226,8 +231,8 @@ impl<E: Engine> Shared<E> {
         newer.map_or(applied, |newer| Arc::new(newer.clone()))
     }
 
-    /// Follows a chain of rosters from the trusted roster on, as far as the links are valid. If they
-    /// lead to a later history of the journal, this node's journal has ended, and the process stops.
+    /// Updates `learned` from a peer's *links*, which are the receipts of roster changes. Only valid links count. If
+    /// they lead to a later history of the journal, this node's journal has ended, and the process stops.
     pub(crate) fn learn_rosters(&self, links: &[Vec<u8>]) {
         let links = links.iter().filter_map(|link| Receipt::parse(link).ok());
         let own_history = self.cosigner.origin().history;
@@ -237,6 +242,7 @@ impl<E: Engine> Shared<E> {
             *learned = trust.map(|trust| {
                 links.fold(trust, |trust, link| {
                     let next = trust.follow(&link, RequiredSigners::Nodes);
+                    // Skip a link that does not follow, for example because it is known already.
                     let next = next.unwrap_or_else(|_| trust.clone());
                     let history = next.policy().origin().history;
                     latest_history = latest_history.max(history);
@@ -250,8 +256,10 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// The node's standing in the applied roster. A promoted node shows as a voter only once
-    /// openraft's membership has followed. Operators stop another voter when they see that.
+    /// Returns the node's standing in the applied roster.
+    ///
+    /// A promoted node is reported as a voter only once openraft's membership has followed. That matters because
+    /// operators take the report as the sign that they may stop another voter.
     pub(crate) fn standing(&self) -> Standing {
         let roster = self.machine.roster();
         let seat = roster.node(NodeId(self.own_id)).map(|node| node.seat);
@@ -335,7 +343,8 @@ impl<E: Engine> Shared<E> {
         self.check_node_identity(caller, claimed).inspect_err(|_| self.unknown_leader.notify_one())
     }
 
-    /// Like [`Shared::sender`], for an identity that is already known.
+    /// Checks that the certificate identity `caller` belongs to the node with the number `claimed`. Unlike
+    /// [`Shared::sender`], this does not check the call's metadata.
     pub(crate) fn check_node_identity(&self, caller: &PeerIdentity, claimed: u64) -> Result<(), Status> {
         let roster = self.known_roster();
         // A removed node stays known until openraft no longer uses it.

@@ -23,7 +23,7 @@ pub enum StartError {
     /// The roster has another name or other keys under this node's number.
     #[error("this node's name or one of its keys is not the one in the roster")]
     WrongKeys,
-    /// A key of the roster cannot verify.
+    /// A key in the roster cannot be used to verify signatures.
     #[error("a key in the roster cannot verify signatures: {0}")]
     RosterKeys(#[from] KeyError),
     /// A peer cannot be called.
@@ -38,7 +38,7 @@ pub enum StartError {
     RolledBack {
         /// The peer.
         peer: NodeId,
-        /// The peer's row about this node.
+        /// What the peer remembers of this node's disk.
         row: PeerRow,
     },
     /// The store was not completely restored from a backup.

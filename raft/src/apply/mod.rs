@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `machine` | the state machine that openraft drives |
 //! | `base`, `record`, `snapshot` | the first state, the last applied entry, and proven snapshots |
-//! | `bumps` | counts of raised autonomy epochs |
+//! | `bumps` | how often the autonomy epoch was raised, by cause |
 
 pub(crate) mod base;
 pub mod bumps;

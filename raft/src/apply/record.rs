@@ -1,5 +1,6 @@
-//! Small records of the state machine in `Meta`: the last applied entry, and the leaves that must
-//! still be fetched after a snapshot.
+//! Two small records that the state machine keeps in the store's key space `Meta`, and reads again after a restart.
+//! One is the last applied entry. The other is the *gap*: the leaves that the node has skipped by installing a
+//! snapshot, and must still fetch from its peers.
 
 use crate::engine::{Engine, Family, StorageFault, framed, unframed};
 use crate::log::config::{LogId, StoredMembership};
@@ -20,13 +21,14 @@ pub(crate) struct AppliedRecord {
 }
 
 impl AppliedRecord {
-    /// Layout: log id (term, index), membership's log id (flag, term, index), membership.
+    /// Encodes the entry's log id (term, index), the membership's log id (flag, term, index), and the membership.
+    /// The flag is 1 if the membership has a log id.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         push_log_id(&self.log_id, &mut out);
-        let at = self.membership.log_id();
-        out.push(u8::from(at.is_some()));
-        push_log_id(&at.unwrap_or(LogId::new_term_index(0, 0)), &mut out);
+        let membership_log_id = self.membership.log_id();
+        out.push(u8::from(membership_log_id.is_some()));
+        push_log_id(&membership_log_id.unwrap_or(LogId::new_term_index(0, 0)), &mut out);
         encode_membership(self.membership.membership(), &mut out);
         framed(&out)
     }
@@ -35,10 +37,10 @@ impl AppliedRecord {
         read(engine, APPLIED_KEY, "last applied", |bytes| {
             let (log_id, rest) = take_log_id(bytes)?;
             let (flag, rest) = rest.split_first()?;
-            let (at, rest) = take_log_id(rest)?;
+            let (membership_log_id, rest) = take_log_id(rest)?;
             let membership = decode_membership(rest).ok()?;
-            let at = (*flag == 1).then_some(at);
-            Some(Self { log_id, membership: StoredMembership::new(at, membership) })
+            let membership_log_id = (*flag == 1).then_some(membership_log_id);
+            Some(Self { log_id, membership: StoredMembership::new(membership_log_id, membership) })
         })
     }
 }
@@ -68,6 +70,8 @@ impl Gap {
     }
 }
 
+/// Reads and decodes the record under `key`. Returns `None` if there is no such record. `what` is the record's name in
+/// errors.
 fn read<E: Engine, T>(
     engine: &E,
     key: &[u8],

@@ -1,7 +1,7 @@
 //! Snapshots of the journal's state, with their proof. A StateRoot leaf of the journal holds the
-//! digest of the state at that point. A snapshot is exactly such a state, and a majority has signed
-//! a tree head with the leaf. This module defines the form of snapshots on disk and on the wire,
-//! and verifies them.
+//! digest of the state at that point. A snapshot holds exactly such a state, and a tree head that
+//! ends with this leaf and that a majority of nodes has signed. This module defines the form of snapshots on disk and
+//! on the wire, and verifies them.
 //!
 //! The receiver trusts nothing in a snapshot. Starting with the roster in force, it verifies each
 //! change of the roster with the keys of the previous one. The last roster proves the head, the
@@ -64,7 +64,7 @@ struct Content {
     /// The time of that head, in milliseconds.
     #[n(4)]
     time_ms: u64,
-    /// Receipts of all roster steps since the genesis, in order.
+    /// The *links*: receipts of all changes of the roster since the genesis, in order.
     #[n(5)]
     links: Vec<String>,
 }
@@ -78,10 +78,10 @@ pub enum BadSnapshot {
     /// The head belongs to another journal.
     #[error("the snapshot belongs to another journal")]
     OtherJournal,
-    /// A roster step is not proven by the previous roster.
+    /// A change of the roster is not proven by the previous roster.
     #[error("the snapshot does not prove its changes of the roster")]
     BadChain,
-    /// The head lacks a majority of the roster's nodes.
+    /// Fewer than a majority of the roster's voters have cosigned the head.
     #[error("the snapshot's head is cosigned by {found} nodes, {needed} are needed")]
     NotCosigned {
         /// Number of valid cosignatures by voters.
@@ -110,7 +110,7 @@ pub struct Proven {
     pub state: State,
     /// The head that proves it.
     pub head: CosignedHead,
-    /// The roster steps from the trusted roster to the one that proves the head.
+    /// The links from the trusted roster to the roster that proves the head, each with the epoch that it leads to.
     pub links: Vec<(RosterEpoch, Receipt)>,
 }
 
@@ -163,7 +163,8 @@ pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Resul
     Ok(Proven { state, head, links })
 }
 
-/// Verifies the changes after the trusted roster, and returns the last roster.
+/// Verifies the links that come after the trusted roster, and skips earlier ones. Returns the last roster, and the
+/// verified links with their epochs.
 fn follow_links(
     trust: &TrustedRoster,
     links: &[String],
@@ -182,7 +183,8 @@ fn follow_links(
     Ok((trust, followed))
 }
 
-/// The StateRoot, if it is the last leaf under the checkpoint.
+/// Decodes the snapshot's leaf. Returns `None` unless it is a StateRoot, and the inclusion proof shows that it is the
+/// last leaf of the checkpoint's tree.
 fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRootV1> {
     let Ok(Event::StateRoot(root)) = Event::from_canonical(&content.leaf) else {
         return None;
@@ -222,7 +224,7 @@ pub(crate) fn parts(own_id: u64, vote: &Vote, snapshot: Snapshot) -> Vec<v1::Sna
     std::iter::once(first).chain(data).chain(std::iter::once(last)).collect()
 }
 
-/// The description of a snapshot for openraft, from its header.
+/// Converts the header of a received snapshot into openraft's description of the snapshot.
 pub(crate) fn meta_in(header: &v1::SnapshotHeader) -> Result<SnapshotMeta, wire::Malformed> {
     let membership = decode_membership(&header.membership).map_err(|_| wire::Malformed("membership of a snapshot"))?;
     let last_log_id = header.last_log_id.map(wire::log_id_in);
@@ -232,7 +234,7 @@ pub(crate) fn meta_in(header: &v1::SnapshotHeader) -> Result<SnapshotMeta, wire:
     })
 }
 
-/// Puts a snapshot into `batch`. It replaces the earlier one.
+/// Puts a snapshot into `batch`, in place of the stored snapshot.
 pub(crate) fn put(batch: &mut WriteBatch, meta: &SnapshotMeta, bytes: &[u8]) {
     batch.delete_range(Family::Snapshot, PART_PREFIX, PARTS_END);
     let mut membership = Vec::new();

@@ -1,5 +1,8 @@
 //! The journal on disk: leaves, tree nodes and index, and the proofs that are made from them.
 //!
+//! In this file a *node* is a node of the Merkle tree. A *family* is a key space of the store, and a *framed* value has
+//! a checksum in front.
+//!
 //! | family | key | value |
 //! |---|---|---|
 //! | `Leaves` | position, u64 big-endian | canonical bytes of the event |
@@ -7,8 +10,8 @@
 //! | `Index` | bytes of the index key | position, u64 big-endian |
 //! | `Meta` | `archive/moved` | how many leaves are only in the folder: u64 big-endian, framed |
 //!
-//! The oldest leaves may be in a folder of static files instead. `offload` moves them there, in
-//! bundles of 256. The store keeps the root of each bundle and all nodes above. So it checks
+//! The oldest leaves may be in a folder of static files instead. `offload` moves them there, in *bundles* of
+//! 256 leaves. The store keeps the root of each bundle and all nodes above. So this module can check
 //! everything that it reads from the folder, and proofs of later leaves need no file.
 //!
 //! Apart from that, this module checks nothing. The reader of a proof verifies it against a signed
@@ -26,10 +29,10 @@ use crate::engine::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, Writ
 use crate::planted::Bug;
 use crate::tile_folder::{TileFolder, TileFolderError};
 
-/// Leaves read in one step: at most one bundle.
+/// Most leaves that one scan of the store reads: one bundle.
 const SCAN_ROWS: usize = 256;
 
-/// Level of the root of a full bundle.
+/// The level in the tree of a full bundle's root. Leaves have level 0.
 pub(crate) const BUNDLE_LEVEL: u8 = 8;
 
 const MOVED_KEY: &[u8] = b"archive/moved";
@@ -38,17 +41,17 @@ const MOVED_KEY: &[u8] = b"archive/moved";
 #[derive(Clone, Debug)]
 pub struct Archive<E> {
     engine: E,
-    /// Where the leaves are that have left the store.
+    /// The folder with the leaves that were moved out of the store.
     folder: Option<TileFolder>,
 }
 
 impl<E: Engine> Archive<E> {
-    /// Reads the archive in `engine`. Leaves that have left the store are an error.
+    /// Returns an archive that reads only from `engine`. Reading a leaf that was moved to the folder is an error.
     pub fn new(engine: E) -> Self {
         Self::with_folder(engine, None)
     }
 
-    /// Reads the archive in `engine`, and in `folder` what has left the store.
+    /// Returns an archive that reads from `engine`, and reads moved leaves from `folder`.
     pub fn with_folder(engine: E, folder: Option<TileFolder>) -> Self {
         Self { engine, folder }
     }
@@ -74,7 +77,7 @@ impl<E: Engine> Archive<E> {
         moved.map_err(|fault| self.engine.record_fault(fault))
     }
 
-    /// One leaf. `None` if this node does not have it.
+    /// Returns the leaf at `position`. `None` if neither the store nor the folder has it.
     ///
     /// # Errors
     /// Any fault of the store. `Archive` if the leaf is in the folder and cannot be read there.
@@ -89,8 +92,8 @@ impl<E: Engine> Archive<E> {
         Ok(leaves.next().map(|(leaf, _)| leaf))
     }
 
-    /// Consecutive leaves of `[from, to)`, up to about `bytes_max` bytes, and at least one if the
-    /// first leaf is stored. Stops at a gap.
+    /// Returns consecutive leaves of `[from, to)`. Stops at a missing leaf, or after the leaf with which the total size
+    /// reaches `bytes_max`. So the first leaf is returned even if it is larger than that.
     pub fn leaves(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Vec<u8>>, StorageFault> {
         let mut leaves = Vec::new();
         let mut next = from;
@@ -114,8 +117,8 @@ impl<E: Engine> Archive<E> {
 
     /// Consecutive leaves of `[from, to)`, up to the end of the bundle that `from` is in.
     fn leaves_of_bundle(&self, from: u64, to: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
-        let first = from - from % TILE_WIDTH;
-        let to = to.min(first.saturating_add(TILE_WIDTH));
+        let bundle_start = from - from % TILE_WIDTH;
+        let to = to.min(bundle_start.saturating_add(TILE_WIDTH));
         let rows = self.engine.scan(Family::Leaves, &leaf_key(from), &leaf_key(to), SCAN_ROWS)?;
         let rows = rows.into_iter().zip(from..);
         let consecutive = rows.take_while(|((key, _), position)| *key == leaf_key(*position));
@@ -123,7 +126,7 @@ impl<E: Engine> Archive<E> {
         if !leaves.is_empty() || from >= self.moved()? {
             return Ok(leaves);
         }
-        let moved = self.bundle(first / TILE_WIDTH)?.into_iter().zip(first..);
+        let moved = self.bundle(bundle_start / TILE_WIDTH)?.into_iter().zip(bundle_start..);
         let moved = moved.filter(|(_, position)| (from..to).contains(position));
         Ok(moved.map(|(leaf, _)| leaf).collect())
     }
@@ -131,7 +134,7 @@ impl<E: Engine> Archive<E> {
     /// The leaves of a full bundle in the folder. They are checked against the bundle's root in the store.
     fn bundle(&self, index: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
         let leaves = self.read_folder(index, Content::Leaves, TileFolder::leaves)?;
-        self.subtree(index, leaves.iter().map(|leaf| merkle::leaf_hash(leaf)))?;
+        self.checked_subtree(index, leaves.iter().map(|leaf| merkle::leaf_hash(leaf)))?;
         Ok(leaves)
     }
 
@@ -139,10 +142,10 @@ impl<E: Engine> Archive<E> {
     /// bundle's first leaf. They are checked against the bundle's root in the store.
     fn bundle_nodes(&self, index: u64) -> Result<Vec<(NodeIndex, Digest)>, StorageFault> {
         let hashes = self.read_folder(index, Content::Hashes(0), TileFolder::hashes)?;
-        self.subtree(index, hashes)
+        self.checked_subtree(index, hashes)
     }
 
-    /// Whether the folder has a full bundle and its hashes.
+    /// Checks that the folder has the right leaves and hashes of the full bundle with this index.
     ///
     /// # Errors
     /// `Archive` with what is wrong, or any fault of the store.
@@ -164,8 +167,8 @@ impl<E: Engine> Archive<E> {
         read(folder, tile).map_err(|error| unreadable(index, &exit::chain(&error)))
     }
 
-    /// The nodes above the leaf hashes of a bundle, if they lead to the root in the store.
-    fn subtree(
+    /// Computes the nodes of a bundle from its leaf hashes. Fails if their root differs from the root in the store.
+    fn checked_subtree(
         &self,
         index: u64,
         hashes: impl IntoIterator<Item = Digest>,
@@ -191,7 +194,7 @@ impl<E: Engine> Archive<E> {
         value.map(|it| self.position(it)).transpose()
     }
 
-    /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
+    /// Returns the leaf positions that the index has under the keys in `[from, to)`, for at most `limit` keys.
     pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         let rows = self.engine.scan(Family::Index, from, to, limit)?;
         rows.into_iter().map(|(_, it)| self.position(it)).collect()
@@ -214,7 +217,8 @@ impl<E: Engine> Archive<E> {
         fault.map_or(Ok(root), Err)
     }
 
-    /// The frontier of the first `size` leaves. `None` if a node is missing.
+    /// Returns the *frontier* of the first `size` leaves: the roots of the complete subtrees, which suffice to append
+    /// more leaves. `None` if a node is missing.
     pub(crate) fn frontier(&self, size: u64) -> Result<Option<Frontier>, StorageFault> {
         let mut fault = None;
         let frontier = Frontier::restore(size, &mut |node| self.node(node, &mut fault));
@@ -238,15 +242,16 @@ impl<E: Engine> Archive<E> {
         fault.map_or(Ok(proof), Err)
     }
 
-    /// The hash of a complete subtree. `None` if this node does not have it.
+    /// Returns the hash of a complete subtree. `None` if neither the store nor the folder has it.
     pub(crate) fn node_hash(&self, node: NodeIndex) -> Result<Option<Digest>, StorageFault> {
         let stored = self.stored_node(&node)?;
-        let height = BUNDLE_LEVEL.saturating_sub(node.level);
-        let bundle = node.index >> height;
-        if stored.is_some() || height == 0 || bundle >= self.moved()? / TILE_WIDTH {
+        let levels_below_root = BUNDLE_LEVEL.saturating_sub(node.level);
+        let bundle = node.index >> levels_below_root;
+        // Only the nodes below the root of a moved bundle must be computed from the folder.
+        if stored.is_some() || levels_below_root == 0 || bundle >= self.moved()? / TILE_WIDTH {
             return Ok(stored);
         }
-        let in_bundle = NodeIndex { level: node.level, index: node.index - (bundle << height) };
+        let in_bundle = NodeIndex { level: node.level, index: node.index - (bundle << levels_below_root) };
         let mut nodes = self.bundle_nodes(bundle)?.into_iter();
         Ok(nodes.find_map(|(at, hash)| (at == in_bundle).then_some(hash)))
     }
@@ -311,7 +316,8 @@ pub(crate) fn put(
     for (position, leaf) in (first..).zip(leaves) {
         batch.put(Family::Leaves, leaf_key(position), leaf);
     }
-    // The store finds the place of a key at once if it follows the previous key.
+    // Sort the nodes by level, which their keys begin with. The store inserts a key fastest if it directly follows the
+    // previous key.
     let mut nodes = nodes.to_vec();
     nodes.sort_by_key(|(node, _)| node.level);
     for (node, digest) in &nodes {
@@ -324,6 +330,7 @@ pub(crate) fn put(
 
 /// The rows that the store no longer needs once the folder has the leaves `[from, to)`: the leaves,
 /// and their nodes below the roots of bundles. Both ends are multiples of [`TILE_WIDTH`].
+/// Each tuple is a range of rows: the family, the first key, and the key after the last row.
 pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<(Family, Vec<u8>, Vec<u8>)> {
     let node = |level: u8, position: u64| {
         let index = position >> level;
@@ -336,8 +343,8 @@ pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<(Family, Vec<u8>, Vec<u8>)> 
     std::iter::once(leaves).chain(nodes).collect()
 }
 
-/// The change after which the leaves `[from, to)` are only in the folder. Earlier releases, which do
-/// not know the folder, can no longer open the store.
+/// Returns the batch that deletes the leaves `[from, to)` from the store, so that they are only in the folder.
+/// It also sets the store's format, so that earlier releases, which do not know the folder, refuse the store.
 pub(crate) fn move_out(from: u64, to: u64) -> WriteBatch {
     let mut batch = WriteBatch::new();
     for (family, first, end) in moved_rows(from, to) {

@@ -4,14 +4,14 @@
 //!
 //! | family | key | value, framed | written |
 //! |---|---|---|---|
-//! | `Meta` | `chain/pending/` epoch u64 | position u64, size u64, roster before | with the entry |
-//! | `Meta` | `chain/link/` epoch u64 | receipt of the roster's leaf under the roster before | synced, once proven |
+//! | `Meta` | `chain/pending/` epoch u64 | position u64, size u64, previous roster | with the entry |
+//! | `Meta` | `chain/link/` epoch u64 | receipt of the change, signed by the previous roster | synced, once proven |
 //!
-//! A step is a change of the roster. It is pending until a majority of the previous roster has
+//! A *step* is a change of the roster. It is pending until a majority of the previous roster has
 //! signed a tree head that covers its leaf. `redlatch_types::chain` verifies the links.
 //!
-//! An act of the root that begins a new history follows from every earlier roster. So links before
-//! it may be missing, and its epoch is much higher than theirs.
+//! A recovery is an act of the root that begins a new history. A reader can verify its link from any earlier roster.
+//! So the links before a recovery may be missing, and its roster epoch is much higher than theirs.
 
 use redlatch_journal::Applied;
 use redlatch_types::chain::TrustedRoster;
@@ -44,7 +44,8 @@ pub(crate) fn roster_of(event: &Event) -> Option<&RosterV1> {
     }
 }
 
-/// The roster steps of an entry, each with the roster that must prove it.
+/// Returns the roster steps of an applied entry, each with the roster whose nodes must sign it. `before` is the roster
+/// in force before the entry.
 ///
 /// # Errors
 /// [`KeyError`] if that roster holds a key that cannot verify.
@@ -75,8 +76,10 @@ pub(crate) fn steps(
     Ok(steps)
 }
 
-/// The roster that `link` proves. The act that began this history also proves the roster that is
-/// trusted since then.
+/// Verifies `link` from `trust`, and returns the roster that the link leads to. `None` if the link is invalid.
+///
+/// After a recovery, trust starts with the roster that the recovery has put into force. So the link of that recovery is
+/// accepted too, and leads to the same roster.
 pub(crate) fn follow(
     trust: &TrustedRoster,
     link: &Receipt,
@@ -91,7 +94,7 @@ pub(crate) fn follow(
 }
 
 /// The links of a peer that continue from `trust`, each with the roster epoch that it leads to.
-/// Links beyond `applied` are left out.
+/// Links that lead to a later epoch than `applied` are left out.
 pub(crate) fn links_after(
     mut trust: TrustedRoster,
     applied: RosterEpoch,
@@ -158,7 +161,8 @@ pub(crate) fn pending<E: Engine>(engine: &E, origin: Origin) -> Result<Vec<Roste
     steps.map_err(|fault| engine.record_fault(fault))
 }
 
-/// The links, in order. Links after a gap prove nothing, up to the next act that begins a history.
+/// Returns the stored links, in order. If a link is missing, the following links prove nothing. They are left out, up
+/// to the next act that begins a history.
 ///
 /// # Errors
 /// Any fault of the store. `Corrupt` if a record is damaged.
@@ -171,7 +175,7 @@ pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Ve
     let rows = engine.scan(Family::Meta, LINK_PREFIX, LINK_END, LINKS_MAX)?;
     let mut links = Vec::with_capacity(rows.len());
     // The genesis has roster 1, so the first link leads to roster 2.
-    let mut next = RosterEpoch(2);
+    let mut expected_epoch = RosterEpoch(2);
     for (key, value) in &rows {
         let what = "roster link";
         let epoch = key.strip_prefix(LINK_PREFIX).and_then(|it| it.try_into().ok());
@@ -179,8 +183,8 @@ pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Ve
         let link = unframed(what, value)
             .and_then(|bytes| Receipt::parse(bytes).map_err(|_| malformed(what)))
             .map_err(|fault| engine.record_fault(fault))?;
-        if let Some(epoch) = epoch.filter(|epoch| *epoch == next || begins_history(&link)) {
-            next = epoch.next();
+        if let Some(epoch) = epoch.filter(|epoch| *epoch == expected_epoch || begins_history(&link)) {
+            expected_epoch = epoch.next();
             if epoch >= first {
                 links.push(link);
             }

@@ -1,13 +1,15 @@
 //! Signs a tree head after each entry, collects the heads of peers, and creates receipts.
 //!
 //! The journal is a Merkle tree, and a head is its size and root. A head is cosigned once a
-//! majority of nodes has signed it. A receipt proves that a leaf is below a cosigned head.
+//! majority of nodes has signed it. A receipt proves that a leaf is in the tree of a cosigned head.
+//! The state machine calls the cosigner after each entry, and `tasks/exchange.rs` exchanges heads with the peers.
 //!
 //! A node signs heads in ascending order. After a restart it signs only once its tree contains the
-//! last signed head again. A positive marker is an event that permits something. While the node has
-//! a reason ([`CosignHold`]), it withholds heads with new positive markers, but never the heads of
-//! a stop. A node that sees two histories signs nothing more. No command waits for the
-//! signatures of other nodes.
+//! last signed head again. If a node sees a *fork*, that is two different roots for one size, it signs nothing more.
+//! No command waits for the signatures of other nodes.
+//!
+//! A *positive marker* is an event that permits something. During a *hold* (see [`CosignHold`] for the reasons), the
+//! node withholds its signature from heads with new positive markers. It never withholds the head of a stop.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -38,7 +40,7 @@ mod witnessed;
 /// Key in `Meta` of the last head that this node has signed: size u64, root.
 pub(crate) const LAST_SIGNED_KEY: &[u8] = b"cosign/last";
 
-/// Own heads that are kept for peers that lag.
+/// How many of its own signed heads this node keeps, for peers that lag.
 const RECENT_MAX: usize = 32;
 
 /// Why this node signs no head with a new positive marker.
@@ -100,15 +102,15 @@ pub struct UnsignedHead {
     /// State time after the entry, milliseconds.
     pub state_time_ms: u64,
     /// Whether the cosignature carries the time of signing (c2sp.org/tlog-cosignature). Otherwise it
-    /// carries state time, which earlier sentinels take for the time of a GREEN.
+    /// carries state time, because sentinels of earlier releases use the cosignature's time as the time of a GREEN.
     pub has_signing_time: bool,
     /// The entry's kind.
     pub kind: HeadKind,
 }
 
 impl UnsignedHead {
-    /// The time for a cosignature that is made now. A clock behind state time is wrong, because
-    /// state time never runs ahead of every honest clock.
+    /// Returns the time for a cosignature that is made now. It is never earlier than state time. State time never runs
+    /// ahead of every honest clock, so a clock that is behind state time is taken to be wrong.
     fn cosignature_time_ms(&self) -> u64 {
         if self.has_signing_time { world::now_unix_ms().max(self.state_time_ms) } else { self.state_time_ms }
     }
@@ -117,20 +119,22 @@ impl UnsignedHead {
 #[derive(Debug)]
 struct Inner {
     collector: HeadCollector,
-    /// The last head that this disk has signed, in this boot or an earlier one.
+    /// Size and root of the last head that this node has signed with this disk, also before a restart.
     last_signed: Option<(u64, Digest)>,
-    /// Whether the tree of this boot contains `last_signed`.
+    /// Whether the tree is known to contain `last_signed`. This is checked again after each restart.
     tree_has_last_signed: bool,
     hold: CosignHold,
     /// The latest head that was withheld. Later heads are withheld too, until the hold ends or a
     /// stop follows.
     withheld: Option<UnsignedHead>,
+    /// The evidence of the first fork that this node has seen.
     fork: Option<Box<Fork>>,
-    /// Own heads in ascending order.
+    /// The last heads that this node has signed, in ascending order.
     recent: VecDeque<SignedHead>,
     /// Number of leaves on disk.
     written: u64,
     witnessed: Witnessed,
+    /// The heads that wait to be signed, if the keys are in a hardware token.
     deferred: Deferred,
 }
 
@@ -178,25 +182,25 @@ impl<E: Engine> OwnTree for WrittenTree<'_, E> {
 }
 
 impl<E: Engine> Cosigner<E> {
-    /// Reads the last signed head.
+    /// Creates the cosigner, and reads the last signed head from the store. `roster_keys` verify the heads of peers.
     ///
     /// # Errors
     /// Any fault of the store. `Corrupt` if the record is damaged.
     pub fn open(
         own_id: u64,
         keys: NodeSigningKeys,
-        verifiers: HeadKeys,
+        roster_keys: HeadKeys,
         cosigner_name: KeyName,
         archive: Archive<E>,
     ) -> Result<Self, StorageFault> {
-        let origin = verifiers.origin;
+        let origin = roster_keys.origin;
         let engine = archive.engine();
         let last_signed = match engine.get(Family::Meta, LAST_SIGNED_KEY)? {
             None => None,
             Some(stored) => Some(decode_last(&stored).map_err(|fault| engine.record_fault(fault))?),
         };
         let inner = Inner {
-            collector: HeadCollector::new(verifiers),
+            collector: HeadCollector::new(roster_keys),
             tree_has_last_signed: last_signed.is_none(),
             last_signed,
             hold: CosignHold::None,
@@ -224,10 +228,13 @@ impl<E: Engine> Cosigner<E> {
         })
     }
 
-    /// Decides whether to sign the head of an entry that is not written yet. Returns the head and
-    /// its record. The caller writes the record in the entry's batch and then calls
-    /// [`Cosigner::announce`], which makes the head public. A node without a vote signs nothing,
-    /// and forgets the head that it withheld. With keys in a token, the head is only queued.
+    /// Signs the head of an entry that is not written yet, if this node may sign it.
+    ///
+    /// Returns the signed head, and the record to store under `LAST_SIGNED_KEY`. The caller writes the record in the
+    /// entry's batch and then calls [`Cosigner::announce`], which makes the head public.
+    ///
+    /// Returns `None` if the head is not signed now. A node without a vote signs nothing, and forgets the head that it
+    /// withheld. If the keys are in a hardware token, the head is only queued.
     pub fn try_sign(&self, unsigned: UnsignedHead, has_vote: bool) -> Option<(SignedHead, Vec<u8>)> {
         let mut inner = self.lock();
         if !has_vote {
@@ -240,6 +247,7 @@ impl<E: Engine> Cosigner<E> {
         }
         let on_hold =
             inner.hold != CosignHold::None && unsigned.kind == HeadKind::Positive && !Bug::CosignedUnderRed.planted();
+        // A later head covers the marker of a withheld head too, so it is withheld as well.
         if unsigned.kind != HeadKind::Stop && (on_hold || inner.withheld.is_some()) {
             inner.withheld = Some(unsigned);
             return None;
@@ -248,11 +256,11 @@ impl<E: Engine> Cosigner<E> {
         self.sign(&mut inner, &unsigned)
     }
 
-    /// Whether the tree contains the last head that was signed before this boot. While the tree is
-    /// smaller, the node waits. A different root at that size means that this node has two
-    /// histories.
+    /// Whether the tree contains the last head that this node signed before its restart. Returns `false` while the tree
+    /// is smaller than that head. If the tree has a different root at that size, this records a fork.
     fn contains_last_signed(&self, inner: &mut Inner, unsigned: &UnsignedHead) -> bool {
         let Some((size, root)) = inner.last_signed.filter(|_| !inner.tree_has_last_signed) else {
+            // This node has never signed a head, or the tree has passed this check already.
             return true;
         };
         let current_root = match size.cmp(&unsigned.size) {
@@ -276,6 +284,7 @@ impl<E: Engine> Cosigner<E> {
         }
     }
 
+    /// Signs a head, or queues it for the hardware token. The result is as for `try_sign`.
     fn sign(&self, inner: &mut Inner, unsigned: &UnsignedHead) -> Option<(SignedHead, Vec<u8>)> {
         // Heads are never signed backwards. Signing the same head again gives the same signature.
         if inner.last_signed.is_some_and(|(size, _)| unsigned.size < size) {
@@ -330,7 +339,7 @@ impl<E: Engine> Cosigner<E> {
     }
 
     /// Asks the peers for their heads now, because a receipt waits for a head of at least `size`.
-    /// Otherwise nodes exchange heads in groups.
+    /// Without this call, nodes send their heads only at intervals, several in one message.
     pub(crate) fn needs_head(&self, size: u64) {
         self.head_demand.send_if_modified(|demand| {
             let later = size > *demand;
@@ -349,16 +358,16 @@ impl<E: Engine> Cosigner<E> {
         *self.head_demand.borrow() > *self.cosigned.borrow()
     }
 
-    /// Waits until a receipt waits for a head that no majority has cosigned yet.
+    /// Returns once some receipt needs a head that no majority has cosigned yet.
     pub(crate) async fn head_awaited(&self) {
         let mut demand = self.watch_head_demand();
         // The sender lives as long as this cosigner, so this cannot fail.
         let _ = demand.wait_for(|demand| *demand > *self.cosigned.borrow()).await;
     }
 
-    /// Takes heads of peers. Heads with invalid signatures are ignored.
+    /// Records signed heads from peers, and looks for new majorities. Heads with invalid signatures are ignored.
     pub fn receive(&self, heads: Vec<SignedHead>) {
-        let (keys, unknown) = {
+        let (keys, unverified) = {
             let inner = self.lock();
             let tree = self.written_tree(&inner);
             let collector = &inner.collector;
@@ -366,7 +375,7 @@ impl<E: Engine> Cosigner<E> {
             (collector.keys().clone(), useful)
         };
         // Check signatures without the lock, because apply needs it.
-        let valid = unknown.into_iter().filter(|head| keys.verify(head).is_ok());
+        let valid = unverified.into_iter().filter(|head| keys.verify(head).is_ok());
         let valid: Vec<_> = valid.collect();
         let mut inner = self.lock();
         for head in valid {
@@ -402,7 +411,8 @@ impl<E: Engine> Cosigner<E> {
         self.lock().collector.follow(keys);
     }
 
-    /// Collects the heads with which the previous roster proves this step.
+    /// Starts to collect the signatures that prove a change of the roster (a *step*). They come from the previous
+    /// roster.
     pub fn expect_step(&self, step: RosterStep) {
         self.lock().collector.expect_step(step);
     }
@@ -424,7 +434,7 @@ impl<E: Engine> Cosigner<E> {
 
     /// The roster changes that a majority of the previous roster has signed since the last call,
     /// each with its receipt. A change is left out if its leaf or proof is missing on this disk.
-    /// Then the snapshot that skipped the leaf has proven the change.
+    /// In that case an installed snapshot has skipped the leaf, and that snapshot has proven the change.
     pub fn proven_steps(&self) -> Result<Vec<(RosterStep, Receipt)>, StorageFault> {
         let proven = {
             let mut inner = self.lock();
@@ -440,7 +450,7 @@ impl<E: Engine> Cosigner<E> {
         Ok(receipts)
     }
 
-    /// Starts with the head that proved a snapshot.
+    /// Accepts the head of a verified snapshot as cosigned.
     pub fn start_from(&self, head: CosignedHead) {
         let mut inner = self.lock();
         inner.collector.start_from(head);
@@ -448,8 +458,8 @@ impl<E: Engine> Cosigner<E> {
         self.cosigned.send_replace(size);
     }
 
-    /// The heads of at least `size` that this node has signed, in ascending order. If all are
-    /// smaller, only the last one.
+    /// Returns this node's recently signed heads of at least `size`, in ascending order. If all its heads are smaller,
+    /// returns only the last one.
     pub fn recent(&self, size: u64) -> Vec<SignedHead> {
         let inner = self.lock();
         let heads: Vec<_> = inner.recent.iter().filter(|head| head.size >= size).cloned().collect();
@@ -485,7 +495,8 @@ impl<E: Engine> Cosigner<E> {
     /// majority first.
     pub fn keep_collecting(&self, size: u64) {
         self.lock().collector.keep_collecting(size);
-        // A group comes too late if this node signs more than `RECENT_MAX` heads before it.
+        // Exchange heads now. Before the next regular exchange, this node could sign more than `RECENT_MAX` further
+        // heads, and so forget this one.
         self.needs_head(size);
     }
 
@@ -499,8 +510,8 @@ impl<E: Engine> Cosigner<E> {
         self.lock().fork.as_deref().cloned()
     }
 
-    /// Sets the hold. When the hold ends, this signs the latest withheld head. The caller must
-    /// write its record before [`Cosigner::announce`].
+    /// Sets the hold. When the hold ends, this signs the latest withheld head, and returns the head and its record.
+    /// The caller must write the record before it calls [`Cosigner::announce`].
     pub fn hold(&self, hold: CosignHold) -> Option<(SignedHead, Vec<u8>)> {
         let mut inner = self.lock();
         inner.hold = hold;
@@ -526,6 +537,8 @@ impl<E: Engine> Cosigner<E> {
         }
     }
 
+    /// Returns the receipt of a leaf in the tree of `head`. `None` if the leaf or a part of its proof is missing on
+    /// disk.
     fn receipt_under(&self, position: u64, head: &CosignedHead) -> Result<Option<Receipt>, StorageFault> {
         let leaf = self.archive.leaf(position)?;
         let hashes = self.archive.inclusion(head.size, position)?;
@@ -547,6 +560,7 @@ impl<E: Engine> Cosigner<E> {
     }
 }
 
+/// Records the first fork. From then on the node is *degraded*: it signs no more heads.
 fn degrade(inner: &mut Inner, fork: Box<Fork>) {
     if inner.fork.is_none() {
         tracing::error!(%fork, "degraded: this node cosigns nothing more");

@@ -2,9 +2,12 @@
 //! each other.
 //!
 //! The journal is a Merkle tree. A head is the tree's size and root after an entry. Each node signs
-//! it twice: with its log key, as the origin of the journal, and with its cosigner key, together
-//! with the time. A note is the signed text with the signature lines of several nodes. Pure: this
-//! file holds no private key, and reads this node's own tree through [`OwnTree`].
+//! it twice. With its *log key* it signs in the journal's name (the *origin*). With its *cosigner key* it signs in its
+//! own name, together with the time. A *note* is the signed text with the signature lines of several nodes. A *step* is
+//! a change of the roster.
+//!
+//! This file is pure: it holds no private key, and reads this node's own tree through [`OwnTree`]. The cosigner passes
+//! it every head that this node signs or receives.
 //!
 //! | module | holds |
 //! |---|---|
@@ -24,10 +27,10 @@ use redlatch_types::{Digest, RosterEpoch};
 
 use crate::planted::Bug;
 
-/// Most heads that are kept of one node beyond the size of this node's tree.
+/// How many heads are kept for each signer, of those that are larger than this node's tree.
 const AHEAD_PER_NODE_MAX: usize = 64;
-/// Most sizes of which heads are kept. Heads without a majority collect while the other nodes
-/// withhold their cosignatures. The lowest are then dropped.
+/// For how many different tree sizes heads are kept. While the other nodes withhold their cosignatures, heads without a
+/// majority pile up. Beyond this limit, the heads of the lowest size are dropped.
 const SIZES_MAX: usize = 16_384;
 
 /// A head with one node's two signatures.
@@ -90,8 +93,8 @@ pub enum BadHead {
 pub struct HeadKeys {
     /// The journal's origin.
     pub origin: Origin,
-    /// Log key and cosigner key of each node, learners included. A peer may apply a promotion
-    /// earlier than this node.
+    /// Log key and cosigner key of each node. Learners are included, because a learner may apply its own promotion, and
+    /// start to sign, before this node has applied that entry.
     nodes: BTreeMap<u64, (VerifierKey, VerifierKey)>,
     voters: BTreeSet<u64>,
     /// Cosigner keys of the verifiers, which are the witnesses.
@@ -145,6 +148,7 @@ impl HeadKeys {
         let signed = log.verify(&text, &head.log_signature);
         let observed = cosigner.verify(&text, &head.cosignature);
         let time_s = head.time_ms / 1_000;
+        // A log signature states `Signed`, and a cosignature states `Observed` with its time.
         match (signed, observed) {
             (Ok(Statement::Signed), Ok(Statement::Observed { time_s: signed_s })) if signed_s == time_s => Ok(()),
             _ => Err(BadHead::Signature),
@@ -171,12 +175,13 @@ impl HeadKeys {
     pub fn witnessed(&self, note: &Note) -> Result<CosignedHead, BadHead> {
         let head = self.checkpoint(note)?;
         let mut lines = Vec::new();
-        let mut voters = 0;
+        let mut cosigning_voters = 0;
+        // The time of the first node that has given both of its signatures.
         let mut signed_at = None;
         for (node, (log, cosigner)) in &self.nodes {
             let signed = valid_line(note, log);
             let observed = valid_line(note, cosigner);
-            voters += usize::from(observed.is_some() && self.voters.contains(node));
+            cosigning_voters += usize::from(observed.is_some() && self.voters.contains(node));
             if let (Some(_), Some((_, Statement::Observed { time_s }))) = (&signed, &observed) {
                 signed_at.get_or_insert(*time_s);
             }
@@ -185,7 +190,8 @@ impl HeadKeys {
         let witnesses = self.witnesses.iter().filter_map(|key| valid_line(note, key));
         let node_lines = lines.len();
         lines.extend(witnesses.map(|(line, _)| line));
-        if voters < self.majority() || lines.len() - node_lines < WITNESS_THRESHOLD_MIN {
+        let witness_lines = lines.len() - node_lines;
+        if cosigning_voters < self.majority() || witness_lines < WITNESS_THRESHOLD_MIN {
             return Err(BadHead::Signature);
         }
         let time_s = signed_at.ok_or(BadHead::NotANode)?;
@@ -235,27 +241,29 @@ impl HeadKeys {
         signed.ok_or(BadHead::NotANode)
     }
 
-    /// A note with the signatures of those `signers` that are voters. `None` if they are not a
-    /// majority. One log signature is not enough: a witness that still has the previous roster may
-    /// not know its key, and could then never follow the change.
+    /// Combines the signatures of those `signers` that are voters into one cosigned head. Returns `None` if they are
+    /// not a majority.
+    ///
+    /// The note gets the log signatures of all these voters. With only one, a witness that still has the previous
+    /// roster might not know that signer's key, and could then never follow the change of the roster.
     fn assemble(&self, signers: &BTreeMap<u64, SignedHead>) -> Option<CosignedHead> {
-        let counted = || {
+        let voter_heads = || {
             let signed = signers.iter();
             signed.filter(|(node, _)| self.voters.contains(node)).map(|(_, head)| head)
         };
-        if counted().count() < self.majority() && !Bug::OneCosigner.planted() {
+        if voter_heads().count() < self.majority() && !Bug::OneCosigner.planted() {
             return None;
         }
-        let first = counted().next()?;
+        let first = voter_heads().next()?;
         let text = self.text(first.size, &first.root);
-        let logs = counted().map(|head| &head.log_signature);
-        let cosignatures = counted().map(|head| &head.cosignature);
+        let logs = voter_heads().map(|head| &head.log_signature);
+        let cosignatures = voter_heads().map(|head| &head.cosignature);
         let note = note_with_lines(&text, logs.chain(cosignatures).collect())?;
         Some(CosignedHead { size: first.size, root: first.root, time_ms: first.time_ms, note })
     }
 }
 
-/// A note with these lines. `None` if there are none, or more than a note can hold.
+/// Returns a note with these signature lines. `None` if there are no lines, or more than a note can hold.
 fn note_with_lines(text: &str, lines: Vec<&SignatureLine>) -> Option<Note> {
     let mut lines = lines.into_iter().cloned();
     let mut note = Note::new(text.to_owned(), lines.next()?).ok()?;
@@ -271,8 +279,8 @@ fn valid_line<'a>(note: &'a Note, key: &VerifierKey) -> Option<(&'a SignatureLin
     lines.find_map(|line| Some((line, key.verify(note.text(), line).ok()?)))
 }
 
-/// A change of the roster. A majority of the previous roster must still prove it to readers that
-/// know no later roster.
+/// A change of the roster that waits for its proof: a head that a majority of the previous roster has signed.
+/// Readers that know only the previous roster need that proof.
 #[derive(Clone, Debug)]
 pub struct RosterStep {
     /// Epoch of the new roster.
@@ -297,14 +305,15 @@ pub trait OwnTree {
 #[derive(Debug)]
 pub struct HeadCollector {
     keys: HeadKeys,
-    /// The signers, by size and root.
+    /// The signed heads by tree size, then by root, then by the signer's node id.
     heads: BTreeMap<u64, BTreeMap<Digest, BTreeMap<u64, SignedHead>>>,
-    /// Sizes that the next search for majorities must look at: those with a new head, and all after
-    /// a change of the keys.
+    /// Sizes that the next search for majorities must look at: those with a new head, or all sizes once the keys have
+    /// changed.
     unsearched: BTreeSet<u64>,
     /// Roots of this node's tree at the sizes in `heads`. Written leaves never change, so each root
     /// is read once.
     own_roots: BTreeMap<u64, Digest>,
+    /// The highest head with a majority.
     cosigned: Option<CosignedHead>,
     /// A size whose head is collected even if a higher head gets its majority first. A snapshot
     /// needs exactly this head.
@@ -337,7 +346,7 @@ impl HeadCollector {
         self.unsearched.extend(self.heads.keys());
     }
 
-    /// Collects the heads with which the previous roster proves this step.
+    /// Starts to collect the heads with which the previous roster proves this step.
     pub fn expect_step(&mut self, step: RosterStep) {
         self.steps.push(step);
     }
@@ -353,33 +362,34 @@ impl HeadCollector {
         self.steps.retain(|step| step.epoch > epoch);
     }
 
-    /// Removes and returns the steps that the previous roster has proven, each with a head above
-    /// its leaf.
+    /// Removes and returns the steps that the previous roster has proven, each with a head that covers its leaf. Stops
+    /// at the first step that is not proven yet.
     pub fn proven_steps(&mut self, tree: &impl OwnTree) -> Vec<(RosterStep, CosignedHead)> {
         let mut proven = Vec::new();
         while let Some(step) = self.steps.first() {
             if step.size > tree.size() {
                 break;
             }
-            let reached = step.size..=tree.size();
-            let above = self.heads.range(reached).flat_map(|(_, roots)| roots);
-            let in_own_tree = above.filter(|(root, signers)| {
+            let covering_sizes = step.size..=tree.size();
+            let covering_heads = self.heads.range(covering_sizes).flat_map(|(_, roots)| roots);
+            let in_own_tree = covering_heads.filter(|(root, signers)| {
                 let size = signers.values().next().map_or(0, |head| head.size);
                 tree.root_at(size) == Some(**root)
             });
-            let head = in_own_tree.filter_map(|(_, signers)| {
+            let proving_heads = in_own_tree.filter_map(|(_, signers)| {
                 let head = step.before.assemble(signers)?;
-                // Another node may have this number now, so check the signatures with the old keys.
+                // A signer's node id may have other keys by now. So verify the signatures with the previous roster's
+                // keys.
                 let enough = step.before.cosigners(&head.note) >= step.before.majority();
                 enough.then_some(head)
             });
-            let Some(head) = head.last() else { break };
+            let Some(head) = proving_heads.last() else { break };
             proven.push((self.steps.remove(0), head));
         }
         proven
     }
 
-    /// Whether heads of `size` are still needed, although a higher head has a majority.
+    /// Whether a snapshot or a step needs the heads of exactly `size`, even if a higher head has a majority.
     fn is_needed(&self, size: u64) -> bool {
         self.wanted_size == Some(size) || self.steps.iter().any(|step| step.size == size)
     }
@@ -411,17 +421,18 @@ impl HeadCollector {
         self.keys.assemble(signers)
     }
 
-    /// Starts with a head that is already proven, because it came with a snapshot.
+    /// Accepts the head of a verified snapshot as cosigned, unless a head of at least that size is cosigned already.
     pub fn start_from(&mut self, head: CosignedHead) {
         if self.cosigned.as_ref().is_none_or(|known| known.size < head.size) {
             self.cosigned = Some(head);
         }
     }
 
-    /// The heads of one peer that are worth a check of their signatures. Nodes exchange heads in
-    /// groups. A head with a majority makes the lower ones superfluous. So does the newest head that
-    /// this node and the peer have signed, if the two are a majority. A head that contradicts this
-    /// node's tree is always checked, because it may prove a second history.
+    /// Returns those `heads` of one peer whose signatures are worth verifying. A peer sends several heads at once.
+    ///
+    /// A head is superfluous if a higher head has a majority. If two nodes are a majority, a head is also superfluous
+    /// if this node and the peer have both signed a higher head. A head that contradicts this node's tree is always
+    /// kept, because it may prove a second history.
     #[must_use]
     pub fn useful_heads(&self, mut heads: Vec<SignedHead>, own_id: u64, tree: &impl OwnTree) -> Vec<SignedHead> {
         heads.retain(|head| !self.has_head(head));
@@ -430,10 +441,10 @@ impl HeadCollector {
             signers.is_some_and(|it| it.contains_key(&own_id))
         };
         let signed_here = heads.iter().filter(|head| is_signed_here(head));
-        let newest = signed_here.map(|head| head.size).max();
-        let newest = newest.filter(|_| self.keys.majority() <= 2);
-        let cosigned = self.cosigned.as_ref().map(|head| head.size);
-        let lowest_useful = newest.max(cosigned).unwrap_or(0);
+        let newest_signed_by_both = signed_here.map(|head| head.size).max();
+        let new_majority_size = newest_signed_by_both.filter(|_| self.keys.majority() <= 2);
+        let cosigned_size = self.cosigned.as_ref().map(|head| head.size);
+        let lowest_useful = new_majority_size.max(cosigned_size).unwrap_or(0);
         heads.retain(|head| {
             head.size >= lowest_useful || self.is_needed(head.size) || self.own_root(head.size, tree) != Some(head.root)
         });
@@ -454,8 +465,8 @@ impl HeadCollector {
     pub fn record(&mut self, head: SignedHead, tree: &impl OwnTree) -> Result<(), Box<Fork>> {
         let own_root = self.own_root(head.size, tree);
         check_root(own_root, &head)?;
-        let below = self.cosigned.as_ref().is_some_and(|known| head.size < known.size);
-        if below && !self.is_needed(head.size) {
+        let is_below_cosigned = self.cosigned.as_ref().is_some_and(|known| head.size < known.size);
+        if is_below_cosigned && !self.is_needed(head.size) {
             return Ok(());
         }
         let roots = self.heads.entry(head.size).or_default();
@@ -498,14 +509,15 @@ impl HeadCollector {
         self.own_roots.remove(&size);
     }
 
-    /// Compares heads with the tree as far as it reaches, and finds the highest head with a
-    /// majority. Returns whether that head is higher than before, or has more signatures. An
-    /// earlier roster may need the additional signatures.
+    /// Compares the heads up to the tree's size with the tree, and finds the highest head with a majority.
+    ///
+    /// Returns whether that head is higher than before, or has more signatures. More signatures matter, because a
+    /// reader that knows only an earlier roster may need them.
     ///
     /// # Errors
     /// [`Fork`] if a peer's head contradicts the tree.
     pub fn find_majorities(&mut self, tree: &impl OwnTree) -> Result<bool, Box<Fork>> {
-        let known = self.cosigned.as_ref().map_or(0, |head| head.size);
+        let cosigned_size = self.cosigned.as_ref().map_or(0, |head| head.size);
         let mut best = None;
         let reached: Vec<u64> = self.unsearched.range(..=tree.size()).copied().collect();
         for size in reached {
@@ -513,11 +525,12 @@ impl HeadCollector {
             self.own_roots.extend(own_root.map(|root| (size, root)));
             let roots = self.heads.get(&size).into_iter().flatten();
             for (_, signers) in roots {
-                let Some(any) = signers.values().next() else {
+                // All these signers have signed the same size and root, so comparing one head suffices.
+                let Some(head) = signers.values().next() else {
                     continue;
                 };
-                check_root(own_root, any)?;
-                if size >= known && own_root == Some(any.root) {
+                check_root(own_root, head)?;
+                if size >= cosigned_size && own_root == Some(head.root) {
                     best = self.keys.assemble(signers).or(best);
                 }
             }
@@ -531,8 +544,8 @@ impl HeadCollector {
         let Some(head) = best.filter(|head| before.is_none_or(|before| rank(head) > before)) else {
             return Ok(false);
         };
-        // Lower heads are not needed for receipts any more. Heads of this size still get
-        // signatures.
+        // Lower heads are not needed for receipts any more. Keep the heads of this size, because more nodes may still
+        // sign it.
         let below = self.heads.range(..head.size).map(|(size, _)| *size);
         let unneeded: Vec<u64> = below.filter(|size| !self.is_needed(*size)).collect();
         for size in unneeded {

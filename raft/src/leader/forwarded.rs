@@ -1,11 +1,14 @@
 //! Queue of REDs (signed orders to stop) that peers have forwarded to this node.
+//!
+//! The server for peers adds each forwarded command unchecked. The node takes the commands from here, and checks them
+//! like any other command. A follower that offers its leader a missing clock tick uses the same queue.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-/// Most forwarded commands that wait. If there are more, peers must send them again.
+/// The most forwarded commands that may wait. Further commands are refused, and the peers must send them again.
 const WAITING_MAX: usize = 64;
 
 /// Commands that peers have forwarded.

@@ -1,5 +1,5 @@
 //! Decides when a node deposes its leader. Pure: the caller passes what the node sees and the time,
-//! and carries out the returned effects.
+//! and carries out the returned effects. `tasks/depose.rs` does so several times a second.
 //!
 //! ```text
 //!   missing command ─▶ Offer ─▶ 4 election timeouts ─▶ StopAnswering, SendComplaint ─▶ a majority does ─▶ Campaign
@@ -8,11 +8,13 @@
 //!
 //! A leader is deposed only for a command that it leaves out of the journal, and only by a
 //! majority. The command is a RED (a signed order to stop) or a tick, which moves the journal's
-//! clock. Each node of this majority holds the missing command itself, has offered it to this
-//! leader, and is caught up. So one node can neither depose a leader nor persuade others to do so.
-//! Alone it only ignores the leader for a moment, and starts no election. After each complaint a
-//! node pauses, longer each time. So a command that no leader can put into the journal causes only
-//! a few elections.
+//! clock. Each node of this majority holds the missing command itself, has *offered* (sent) it to this leader, and is
+//! caught up. Such a node makes a *complaint*, which records call a *grievance*: it tells its peers, and ignores the
+//! leader for a moment. The complaint's *cause* identifies the missing command.
+//!
+//! So one node can neither depose a leader nor persuade others to do so. If it is the only one that complains, it
+//! starts no election. After each complaint a node pauses, longer each time. So a command that no leader can put into
+//! the journal causes only a few elections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,8 +27,8 @@ use crate::log::config::Timing;
 /// Longest pause between two complaints of a node.
 pub(crate) const COMPLAINT_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// Election timeouts that a leader has to journal an offered command. A node also waits at least
-/// this long between two complaints.
+/// The time within which a leader must put an offered command into the journal, in election timeouts. A node also waits
+/// at least this long between two complaints.
 const JOURNAL_WAIT_ELECTIONS: u32 = 4;
 
 /// A leader in one term.
@@ -61,13 +63,13 @@ pub(crate) enum Effect {
     /// Send the complaint with its evidence to the peers. This is repeated until the complaint
     /// ends, because messages can be lost.
     SendComplaint(LeaderTerm, GrievanceCause),
-    /// Campaign.
+    /// Start an election, because a majority complains.
     Campaign(LeaderTerm, GrievanceCause),
 }
 
 impl Effect {
     /// Whether the effect still applies while this node follows `leader_term`. An effect never
-    /// applies to the next leader, which has left out nothing.
+    /// carries over to the next leader, because that leader has not left out anything yet.
     pub(crate) fn is_due(&self, leader_term: Option<LeaderTerm>) -> bool {
         let (Effect::Offer(target, _)
         | Effect::StopAnswering(target, ..)
@@ -84,7 +86,7 @@ pub(crate) struct Complaint {
     pub(crate) cause: GrievanceCause,
     /// Term and index of the last entry in the complaining node's log.
     pub(crate) log: (u64, u64),
-    /// When it was made, or received first.
+    /// When this node made the complaint, or first received it from the peer.
     pub(crate) at: Monotonic,
 }
 
@@ -101,7 +103,7 @@ pub(crate) struct LeaderWatchdog {
     last_complaint: Option<Complaint>,
     /// How long this node pauses after that complaint.
     pause: Duration,
-    /// Whether this node has campaigned because of it.
+    /// Whether this node has campaigned because of that complaint.
     campaigned: bool,
     /// The last complaint of each peer.
     peer_complaints: BTreeMap<u64, Complaint>,
@@ -113,13 +115,14 @@ struct Times {
     heartbeat: Duration,
     /// For this long after its last answer to a leader, a follower elects no other node.
     lease: Duration,
-    /// How long a leader has to journal an offered command. This is also the shortest pause.
+    /// The time within which a leader must put an offered command into the journal. This is also the shortest pause
+    /// between two complaints.
     journal_wait: Duration,
 }
 
 impl Times {
-    /// How long a leader is not answered: until its current lease has run out, and for one more
-    /// lease.
+    /// How long a complaint lasts, and the complaining node ignores the leader: until the leader's current lease has
+    /// run out, and for one more lease.
     fn silence(&self) -> Duration {
         self.lease * 2
     }
@@ -153,11 +156,13 @@ impl LeaderWatchdog {
         }
     }
 
-    /// Records a peer's complaint. It has no effect alone. A repeated complaint counts from its
-    /// first time, however late the repeat arrives. A new complaint comes only after a pause.
+    /// Records a peer's complaint. It has no effect unless this node complains too.
+    ///
+    /// A peer sends each complaint repeatedly, and a repeat keeps the time of the first message. An equal complaint
+    /// counts as a new one only after `journal_wait`, because the peer pauses at least that long.
     pub(crate) fn record_peer_complaint(&mut self, peer: u64, mut complaint: Complaint) {
-        let known = self.peer_complaints.get(&peer);
-        let repeated = known.filter(|it| {
+        let previous = self.peer_complaints.get(&peer);
+        let repeated = previous.filter(|it| {
             let is_same = (it.leader_term, it.cause) == (complaint.leader_term, complaint.cause);
             is_same && complaint.at.since(it.at) < self.times.journal_wait
         });
@@ -176,6 +181,7 @@ impl LeaderWatchdog {
         }
         self.offered.retain(|it, _| observation.missing_commands.contains(it));
         let Some(leader_term) = observation.leader_term.filter(|_| observation.voters.contains(&self.own_id)) else {
+            // Only a voter that follows a leader complains.
             return Vec::new();
         };
         let mut effects = Vec::new();
@@ -203,13 +209,14 @@ impl LeaderWatchdog {
         effects
     }
 
-    /// Follows a leader in a new term. If the leader is the same as before, the earlier offers
-    /// still count. Otherwise a leader could escape by getting itself re-elected. It gets half a
-    /// lease more, because the election took time.
+    /// Follows a leader in a new term.
+    ///
+    /// If the leader is the same node as before, the earlier offers still count, so that a leader cannot escape by
+    /// getting itself re-elected. The leader gets half a lease more for these offers, because the election took time.
     fn follow_leader(&mut self, leader_term: LeaderTerm) {
         if self.leader_term.is_some_and(|it| it.leader == leader_term.leader) {
-            let longer = self.times.lease / 2;
-            self.offered.values_mut().for_each(|at| *at = at.plus(longer));
+            let extra_time = self.times.lease / 2;
+            self.offered.values_mut().for_each(|at| *at = at.plus(extra_time));
         } else {
             self.offered.clear();
         }
@@ -242,28 +249,33 @@ impl LeaderWatchdog {
         self.last_complaint
     }
 
-    /// The cause for a new complaint: the command that the leader was offered first. After half of
-    /// its pause, a node can already join a peer's complaint with the same cause. So two nodes
-    /// whose pauses are equally long, but begin at different times, still complain together.
+    /// Returns the cause for a new complaint, or `None` if this node may not complain now.
+    ///
+    /// Once the pause is over, the cause is the overdue command that the leader was offered first. After half of the
+    /// pause, a node can already join a peer's complaint about a command that is overdue for both. So two nodes whose
+    /// pauses are equally long, but begin at different times, still complain together.
     fn due_cause(&self, now: Monotonic, leader_term: LeaderTerm) -> Option<GrievanceCause> {
-        let since = self.last_complaint.map(|it| now.since(it.at));
-        let has_paused = |pause: Duration| since.is_none_or(|since| since >= pause.max(self.times.journal_wait));
+        let since_last_complaint = self.last_complaint.map(|it| now.since(it.at));
+        let has_paused =
+            |pause: Duration| since_last_complaint.is_none_or(|since| since >= pause.max(self.times.journal_wait));
         let is_overdue = |at: Monotonic| now.since(at) >= self.times.journal_wait;
         let overdue = self.offered.iter().filter(|(_, at)| is_overdue(**at));
         if has_paused(self.pause) {
             return overdue.min_by_key(|(_, at)| **at).map(|(cause, _)| *cause);
         }
-        let joins = |cause: &GrievanceCause| {
+        let has_peer_complaint = |cause: &GrievanceCause| {
             let mut complaints = self.peer_complaints.values();
             complaints.any(|it| it.leader_term == leader_term && it.cause == *cause && self.is_active(it, now))
         };
         let mut overdue = overdue.map(|(cause, _)| *cause);
-        overdue.find(joins).filter(|_| has_paused(self.pause / 2))
+        overdue.find(has_peer_complaint).filter(|_| has_paused(self.pause / 2))
     }
 
-    /// Whether this node may campaign now. The leases that a majority gave this leader must have
-    /// run out. The complaining nodes then campaign in turn, the longest log first, because no
-    /// other node could win their votes.
+    /// Whether this node may campaign now.
+    ///
+    /// A majority must complain, and the leases that it gave this leader must have run out. The complaining nodes then
+    /// campaign one after another. The node with the longest log goes first, because a node with a shorter log could
+    /// not get its vote.
     fn may_campaign(&self, now: Monotonic, leader_term: LeaderTerm, voters: &BTreeSet<u64>) -> bool {
         let Some(last_complaint) = self.last_complaint else {
             return false;
@@ -273,21 +285,22 @@ impl LeaderWatchdog {
         let complaints = peer_complaints
             .chain([(self.own_id, last_complaint)])
             .filter(|(node, it)| voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now));
-        let mut since = Vec::new();
-        let mut turn: u32 = 0;
+        let mut complaint_times = Vec::new();
+        let mut nodes_ahead: u32 = 0;
         for (node, complaint) in complaints {
-            since.push(complaint.at);
+            complaint_times.push(complaint.at);
             if (complaint.log, node) > own_rank {
-                turn += 1;
+                nodes_ahead += 1;
             }
         }
-        since.sort();
-        let Some(majority_since) = since.get(voters.len() / 2) else {
+        complaint_times.sort();
+        // The time of the complaint that has completed the majority.
+        let Some(majority_since) = complaint_times.get(voters.len() / 2) else {
             return false;
         };
         // Add one heartbeat, because a message just before the complaint may still have been
-        // answered.
-        let wait = self.times.lease + self.times.heartbeat * (1 + 2 * turn);
+        // answered. Add two more heartbeats for each node that campaigns before this one.
+        let wait = self.times.lease + self.times.heartbeat * (1 + 2 * nodes_ahead);
         now.since(*majority_since) >= wait
     }
 

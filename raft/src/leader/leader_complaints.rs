@@ -1,6 +1,9 @@
 //! The complaints of this node and its peers about leaders. A node complains if the leader keeps a
 //! RED (a signed order to stop) or a clock tick out of the journal. The complaints decide which
 //! leader this node ignores, which candidates get its vote, and whether it may campaign.
+//!
+//! `grievance.rs` has the rules. This file keeps their state behind a lock, because both `tasks/depose.rs` and the Raft
+//! calls need it. The time in which a node ignores a leader is called its *silence*.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,8 +36,8 @@ struct Inner {
     watchdog: LeaderWatchdog,
     /// The leader that this node ignores, and until when.
     silence: Option<(LeaderTerm, Monotonic)>,
-    /// Until then this node does not campaign by itself. Because it ignores the leader, it would
-    /// wrongly conclude that there is none.
+    /// Until this time, an election timeout does not make this node campaign. While the node ignores the leader, it
+    /// would wrongly conclude that there is no leader.
     no_campaign_until: Option<Monotonic>,
     counts: GrievanceCounts,
 }
@@ -58,7 +61,7 @@ impl LeaderComplaints {
     }
 
     /// Whether this node may vote for a candidate. A leader that it ignores gets no vote until one
-    /// lease after the silence. By then the others have elected another leader. Otherwise a leader
+    /// lease after the silence. By then the others have elected another leader. Without this rule, a leader
     /// could end every complaint by getting itself re-elected.
     pub(crate) fn accepts_candidate(&self, candidate: u64) -> bool {
         let silence = self.lock().silence;
@@ -67,7 +70,7 @@ impl LeaderComplaints {
         })
     }
 
-    /// Whether this node may campaign because it hears from no leader.
+    /// Whether this node may start an election when it hears nothing from a leader.
     pub(crate) fn may_campaign(&self) -> bool {
         let until = self.lock().no_campaign_until;
         until.is_none_or(|until| Monotonic::now() >= until)
@@ -83,6 +86,7 @@ impl LeaderComplaints {
         silence.is_some_and(|(_, until)| Monotonic::now() < until)
     }
 
+    /// Begins a silence: ignores this leader until the given time, and counts the complaint.
     pub(crate) fn stop_answering(&self, leader_term: LeaderTerm, cause: GrievanceCause, until: Monotonic) {
         let mut inner = self.lock();
         match cause {

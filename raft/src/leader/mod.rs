@@ -1,4 +1,5 @@
-//! What waits for the leader, and how a node judges its leader. `tasks` acts on both.
+//! The commands that wait for the leader to write them, and the rules by which a node judges its leader. The background
+//! tasks in `tasks` use both.
 //!
 //! | module | holds |
 //! |---|---|

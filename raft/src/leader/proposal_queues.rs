@@ -5,20 +5,20 @@
 //! client commands.
 //!
 //! ```text
-//!   propose ──▶ queues: RED | safety | client ──▶ batch ──▶ openraft (at most 1) ──▶ outcomes
+//!   propose ──▶ queues: RED | safety | client ──▶ batch ──▶ openraft (1 entry at a time) ──▶ outcomes
 //!                                       tick (readings of a majority) ──┘
 //! ```
 //!
 //! A RED gets an entry without client commands, because those would delay it: every node checks
-//! and applies a whole entry at once. REDs may also use one entry more than other commands, so a RED
-//! does not wait until one of the running entries ends.
+//! and applies a whole entry at once. An entry is *running* from its hand-over to openraft until its outcome is known.
+//! Usually only one entry runs. REDs may start a second entry, so a RED does not wait until the running entry ends.
 //!
 //! Each entry costs as much processor time as several commands. So while many clients send, the next
-//! entry waits a moment for a group: the commands of half of them. The other half prepares its
-//! commands while that entry is written. Up to three clients never wait.
+//! entry waits a moment for a *group*: as many commands as half the number of busy clients. The other half of the
+//! clients prepares its commands while that entry is written. With up to three clients, no entry waits for a group.
 //!
 //! A proposed command belongs to the queue and not to the caller's future. So it continues if the
-//! client disconnects. Admission never refuses a RED, and a RED waits neither for a tick nor for
+//! client disconnects. The queues never refuse a RED for lack of room, and a RED waits neither for a tick nor for
 //! client commands. Each batch names its term, and nodes skip it in any other term. This module
 //! does not know what the commands mean.
 
@@ -34,19 +34,19 @@ use redlatch_journal::{Command, EntryId, Outcome};
 
 use crate::log::applied::AppliedEntry;
 
-/// Most entries in openraft at once. REDs may use one more. So a RED follows at most one entry of other
-/// commands.
+/// The most entries that run in openraft at once. REDs may use one more. So at most one entry of other commands is
+/// ahead of a RED.
 const IN_FLIGHT_MAX: usize = 1;
 
 /// Most client commands in one entry. A RED waits for the entry before it, and each command prolongs
-/// that entry by some 30 microseconds. Fewer commands would make all of them slower, because each
+/// that entry by some 30 microseconds. A lower limit would slow down all commands, because each
 /// entry also costs fsyncs, messages and a signed head.
 const CLIENT_COMMANDS_MAX: usize = 64;
 
-/// The class of a command. It determines order and admission.
+/// The class of a command. It determines the order in a batch, and whether a full queue refuses the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
-    /// REDs. They come first, and admission never refuses them.
+    /// REDs. They come first, and their queue has no limit.
     Red,
     /// Later commands of a stop, and acknowledgements.
     Safety,
@@ -65,7 +65,7 @@ pub struct ProposerLimits {
 
 impl Default for ProposerLimits {
     fn default() -> Self {
-        // Further commands would wait longer than their callers.
+        // Beyond these limits, a command would still be in the queue when its caller gives up.
         Self { client_commands_max: 8 * BATCH_COMMANDS_MAX, client_bytes_max: 8 * BATCH_BYTES_MAX }
     }
 }
@@ -105,12 +105,14 @@ pub enum ProposeError {
 #[derive(Debug, Default)]
 pub struct Proposal {
     pub(crate) bytes: Vec<u8>,
-    /// The result of `admit`, if this process has already called it on these bytes.
+    /// The decoded command with checked signatures, if this process has already called `redlatch_journal::admit` on
+    /// these bytes.
     pub(crate) admitted: Option<Command>,
 }
 
 impl Proposal {
-    /// A command that this process has admitted. It is not admitted again on this node.
+    /// Creates a proposal for a command that this process has already *admitted*: it has decoded the command and
+    /// checked its signatures. This node does not repeat that work.
     #[must_use]
     pub fn admitted(bytes: Vec<u8>, command: Command) -> Self {
         Self { bytes, admitted: Some(command) }
@@ -182,8 +184,8 @@ struct Inner {
     client_bytes: usize,
     /// Number of client commands in the running entry.
     client_running: usize,
-    /// Most client commands that were recently waiting or running at once. At least as many
-    /// clients send.
+    /// An estimate of how many clients are sending: the most client commands that were recently waiting or running at
+    /// once.
     busy_clients: usize,
     /// Number of client commands that the next entry waits for.
     group: usize,
@@ -214,7 +216,7 @@ pub(crate) enum ClientCommands {
 pub(crate) enum FreeEntry {
     /// Any commands.
     ForAll,
-    /// The additional entry, while a RED waits.
+    /// No client commands and no tick. This is the additional entry that a waiting RED may use.
     ForRed,
 }
 
@@ -228,7 +230,7 @@ impl Queues {
         let command = command.into();
         let bytes = command.bytes.len();
         let too_long = match class {
-            // A segment of REDs may be as long as an entry.
+            // One command can carry many REDs, so it may be as long as an entry.
             Class::Red => bytes > BATCH_BYTES_MAX,
             Class::Safety | Class::Client => bytes > COMMAND_BYTES_MAX,
         };
@@ -258,7 +260,7 @@ impl Queues {
         Ok(Ticket { answer, claimed })
     }
 
-    /// Whether another entry may be written while `running` entries are in openraft.
+    /// Returns what another entry may hold while `running` entries are in openraft. `None` if no entry may start now.
     pub(crate) fn free_entry(&self, running: usize) -> Option<FreeEntry> {
         if running < IN_FLIGHT_MAX {
             return Some(FreeEntry::ForAll);
@@ -267,9 +269,10 @@ impl Queues {
         red_waits.then_some(FreeEntry::ForRed)
     }
 
-    /// The commands of the next batch: REDs, then commands of a stop. If there is no RED, the tick
-    /// and client commands follow. The tick has `tick_bytes` bytes, and they count towards the
-    /// limits.
+    /// Takes the commands of the next batch from the queues: REDs, then commands of a stop. If there is no RED, the
+    /// tick and client commands follow.
+    ///
+    /// `tick_bytes` is the length of the tick command, or 0 if no tick is ready. It counts towards the batch's limits.
     pub(crate) fn next(&self, clients: ClientCommands, tick_bytes: usize) -> Segments {
         let mut inner = self.lock();
         let mut room = Room { commands: BATCH_COMMANDS_MAX, bytes: BATCH_BYTES_MAX };
@@ -278,8 +281,9 @@ impl Queues {
         let has_red = !red.is_empty();
         let tick = !has_red && tick_bytes > 0 && room.reserve(tick_bytes);
         let mut client = Vec::new();
-        let is_due = tick || (tick_bytes == 0 && inner.client.len() >= inner.group);
-        if !has_red && clients == ClientCommands::Include && is_due {
+        // If a tick is ready, client commands go only together with it. Otherwise they go once their group is complete.
+        let are_clients_due = tick || (tick_bytes == 0 && inner.client.len() >= inner.group);
+        if !has_red && clients == ClientCommands::Include && are_clients_due {
             room.commands = room.commands.min(CLIENT_COMMANDS_MAX);
             let before = queued_bytes(&inner.client);
             client = take_fitting(&mut inner.client, &mut room);
@@ -296,19 +300,20 @@ impl Queues {
     /// If so, the proposer must call [`Queues::give_up_group`] after a timeout.
     pub(crate) fn begin_group(&self) -> bool {
         let mut inner = self.lock();
-        let ended = std::mem::take(&mut inner.client_running);
-        if ended == 0 {
+        let finished_commands = std::mem::take(&mut inner.client_running);
+        if finished_commands == 0 {
             return false;
         }
         // The estimate of busy clients rises at once, but falls here only by one for each entry.
-        let earlier = inner.busy_clients.saturating_sub(1);
-        let busy = earlier.max(ended + inner.client.len());
+        let lowered_estimate = inner.busy_clients.saturating_sub(1);
+        let busy = lowered_estimate.max(finished_commands + inner.client.len());
         inner.busy_clients = busy.min(2 * CLIENT_COMMANDS_MAX);
         inner.group = inner.busy_clients / 2;
         inner.group > 1
     }
 
-    /// Lets the commands of an incomplete group go. The next group is smaller.
+    /// Stops waiting for the group, so that the next entry can take the waiting commands. If the group was incomplete,
+    /// this halves the estimate of busy clients, and so the next group is smaller.
     pub(crate) fn give_up_group(&self) {
         let mut inner = self.lock();
         if std::mem::take(&mut inner.group) > inner.client.len() {
@@ -396,7 +401,7 @@ impl Room {
         true
     }
 
-    /// Returns the room of one command.
+    /// Frees the room that was reserved for one command.
     fn release(&mut self, bytes: usize) {
         self.commands += 1;
         self.bytes += bytes;

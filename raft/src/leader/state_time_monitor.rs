@@ -1,11 +1,15 @@
 //! Checks whether the leader lets state time move. State time is the journal's clock, and a tick is
-//! the command that moves it, with clock readings of a majority. Pure.
+//! the command that moves it, with clock readings of a majority. `tasks/depose.rs` calls this pure code regularly, and
+//! complains about the leader if a tick is missing.
 //!
 //! A tick alone proves nothing, because the leader chooses which readings it contains, and those
 //! clocks may stand still. So a tick counts only if it brings state time close to this node's own
 //! clock, or if state time has moved at least half as far as this node's clock. The second rule is
 //! for a node whose clock is ahead of all others. Such a node must not complain about an honest
 //! leader.
+//!
+//! At higher feature levels the leader ticks *on demand*, that is only when needed. At lower levels it ticks regularly
+//! while anything can expire.
 
 use std::time::Duration;
 
@@ -17,21 +21,24 @@ use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 use crate::planted::Bug;
 
-/// The leader is at fault if state time stands still for this long while a tick is due. An honest
-/// leader then writes one at least every ten seconds.
+/// The leader is at fault if state time stands still for this long while a tick is due. While ticks are due, an honest
+/// leader writes a tick at least every ten seconds.
 pub const STATE_TIME_STALL_MAX: Duration = Duration::from_secs(15);
 /// How long after a deadline the leader may take for its tick.
 const DEADLINE_GRACE_MS: u64 = 5_000;
-/// If no majority has deposed the leader this long after a loss of time, this node's clock is the wrong one.
+/// If ticks have disagreed with this node's clock for this long, and no majority has deposed the leader, then this
+/// node's clock is the wrong one. The node then stops applying the strict rule of `counts`.
 const LOSS_FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
-/// The last tick that counted.
+/// Remembers the last tick that counted, to tell when the next one is overdue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StateTimeMonitor {
+    /// The journal's clock after that tick.
     clock: Clock,
-    /// When this node first saw it.
+    /// When this node first saw that tick.
     at: Monotonic,
-    /// Since when no tick has agreed with this node's clock. After a restart the ticks may only be old.
+    /// Since when no tick has agreed with this node's clock. `None` if the latest tick agreed.
+    /// A disagreement alone is no fault, because after a restart the ticks may just be old.
     skewed_since: Option<Monotonic>,
 }
 
@@ -41,11 +48,12 @@ impl StateTimeMonitor {
         StateTimeMonitor { clock: Clock::default(), at: now, skewed_since: None }
     }
 
-    /// The last tick that counted, if the next one is overdue while this node's wall clock shows `wall_ms`.
+    /// If a tick is overdue, returns the number of the last tick that counted. `wall_ms` is this node's wall clock.
     pub(crate) fn missing_tick(&mut self, now: Monotonic, wall_ms: u64, authority: &Authority) -> Option<TickNumber> {
         let on_demand = ticks_on_demand(authority);
         let stalled = self.check(now, wall_ms, authority.clock, on_demand);
-        // A clock stays unfit until a new tick agrees with it.
+        // A lasting disagreement makes a tick due, because this node's clock counts as unfit until a new tick agrees
+        // with it.
         let is_skewed = self.skewed_since.is_some_and(|it| now.since(it) >= STATE_TIME_STALL_MAX);
         stalled.filter(|_| {
             if on_demand {
@@ -56,7 +64,8 @@ impl StateTimeMonitor {
         })
     }
 
-    /// The last tick that counted, if no other tick has counted for too long.
+    /// Judges the journal's latest tick. If no tick has counted for `STATE_TIME_STALL_MAX`, returns the number of the
+    /// last tick that did.
     fn check(&mut self, now: Monotonic, wall_ms: u64, clock: Clock, on_demand: bool) -> Option<TickNumber> {
         if clock.tick != self.clock.tick {
             let is_skewed = wall_ms.abs_diff(clock.state_time) > CLOCK_SKEW_MS_MAX;
@@ -70,7 +79,11 @@ impl StateTimeMonitor {
         (now.since(self.at) >= STATE_TIME_STALL_MAX).then_some(self.clock.tick)
     }
 
-    /// Whether a tick that moves state time to `state_time` counts. Half of a long idle time is too little progress.
+    /// Whether a tick that moves state time to `state_time` counts. `elapsed` is the time since the last tick that
+    /// counted. The *loss* is the part of `elapsed` that state time has not moved.
+    ///
+    /// With `is_strict`, the loss is also limited to `STATE_TIME_STALL_MAX`. Ticks on demand can be far apart, and half
+    /// of a long idle time would be too little progress.
     fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, is_strict: bool) -> bool {
         let is_near = wall_ms.saturating_sub(state_time) <= CLOCK_SKEW_MS_MAX;
         let progress = Duration::from_millis(state_time.saturating_sub(self.clock.state_time));

@@ -6,8 +6,9 @@
 //!           └─▶ begin ──▶ another thread: decode, every signature ─┘
 //! ```
 //!
-//! `begin` admits a short batch itself while the disk syncs it, because a hop to another thread and
-//! back takes about as long.
+//! The log store calls `begin` when it appends an entry, and the state machine calls `take` when it applies the entry.
+//! `begin` admits a short batch on the calling thread, because switching to another thread and back would take about as
+//! long as the work.
 //!
 //! Admission reads no state, so an early check gives the same result as a late one.
 
@@ -47,7 +48,7 @@ type PendingAdmission = oneshot::Receiver<Option<Admitted>>;
 /// Batches that are being admitted, by log index.
 #[derive(Debug, Default)]
 pub(crate) struct Admissions {
-    /// Whether a state machine applies the written entries.
+    /// Whether entries are admitted early. This is off until a state machine exists that takes the results.
     enabled: AtomicBool,
     running: Mutex<BTreeMap<u64, (LogId, PendingAdmission)>>,
 }
@@ -70,10 +71,10 @@ impl Admissions {
             let (sender, result) = oneshot::channel();
             {
                 let mut running = self.running();
-                // An entry replaces an earlier one at the same index, because the log was truncated
-                // there.
-                let room = running.len() < ADMISSIONS_MAX || running.contains_key(&entry.log_id.index);
-                if !room {
+                // If the index is in the map already, the log was truncated there. The new entry replaces the old one,
+                // and so needs no further room.
+                let has_room = running.len() < ADMISSIONS_MAX || running.contains_key(&entry.log_id.index);
+                if !has_room {
                     continue;
                 }
                 running.insert(entry.log_id.index, (entry.log_id, result));
@@ -93,8 +94,10 @@ impl Admissions {
         }
     }
 
-    /// The result of an entry's batch. `None` if the batch is malformed or was built in another
-    /// term. A deposed leader's batch must not take effect late.
+    /// Returns the admitted batch of an entry. If there is no early result, this admits the batch now.
+    ///
+    /// Returns `None` if the batch is malformed, or was built in another term. The reason for the second case is that a
+    /// deposed leader's batch must not take effect late.
     pub(crate) async fn take(&self, log_id: LogId, batch: &Batch) -> Option<Admitted> {
         let early = {
             let mut running = self.running();
@@ -104,7 +107,7 @@ impl Admissions {
             *running = later;
             early
         };
-        // Another entry at this index may have been truncated since its admission began.
+        // Compare the log ids, because the early result may belong to a truncated entry with the same index.
         if let Some((admitted_id, result)) = early
             && admitted_id == log_id
             && let Ok(admitted) = result.await
@@ -123,9 +126,10 @@ impl Admissions {
     }
 }
 
-/// Whether admission of the batch takes less time than a hop to another thread. A leader has
-/// admitted its commands before. It sends an entry to its followers only after `begin`, so it checks
-/// no signature there.
+/// Whether the batch should be admitted on the calling thread, because that is quicker than switching threads.
+///
+/// On the leader that built the batch, this is so only if all its commands are admitted already. The leader sends an
+/// entry to its followers only after `begin` has returned, so it must not check signatures in `begin`.
 fn is_quick(batch: &Batch) -> bool {
     match batch.unadmitted() {
         Some(unadmitted) => unadmitted == 0,
@@ -140,8 +144,9 @@ pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
     if content.term != log_id.leader_id.term {
         return None;
     }
-    let mut known = batch.take_admitted().into_iter();
-    let mut admit_once = |bytes: &[u8]| known.next().flatten().map_or_else(|| admit(bytes), Ok);
+    // Reuse the results for the commands that this process has admitted already.
+    let mut earlier_results = batch.take_admitted().into_iter();
+    let mut admit_once = |bytes: &[u8]| earlier_results.next().flatten().map_or_else(|| admit(bytes), Ok);
     Some(Admitted {
         entry: EntryId { term: content.term, leader: content.leader, index: log_id.index },
         commands: content.commands.into_iter().map(&mut admit_once).collect(),

@@ -15,8 +15,8 @@ pub struct AppliedEntry {
     /// One outcome per command, in the same order. Their events are left out, because they are in
     /// the journal at `positions`.
     pub outcomes: Vec<Outcome>,
-    /// Leaf positions of each command's own events, in the same order. Steps that missions make by
-    /// themselves after a command belong to no command.
+    /// Leaf positions of each command's own events, in the same order. After a command, the journal may
+    /// advance a mission by itself. The events of such steps are in none of these ranges.
     pub positions: Vec<Range<u64>>,
     /// Number of leaves after the entry.
     pub size: u64,
@@ -26,6 +26,7 @@ impl AppliedEntry {
     /// The results of an entry that added `leaves` to the journal.
     pub(crate) fn new(entry: EntryId, mut outcomes: Vec<Outcome>, leaves: Range<u64>) -> Self {
         let positions = leaf_positions(leaves.start, &outcomes);
+        // Drop the events from the outcomes, and log each latch among them.
         for outcome in &mut outcomes {
             std::mem::take(&mut outcome.events).iter().for_each(log_latch);
         }
@@ -39,7 +40,8 @@ fn log_latch(event: &Event) {
     }
 }
 
-/// The leaf positions of each command's own events. They come before those that follow from them.
+/// Returns the leaf positions of each command's own events. In an outcome, these events come first, and the mission
+/// steps that the journal has made by itself follow.
 fn leaf_positions(first: u64, outcomes: &[Outcome]) -> Vec<Range<u64>> {
     let mut next = first;
     let mut advance = |outcome: &Outcome| {
@@ -51,7 +53,7 @@ fn leaf_positions(first: u64, outcomes: &[Outcome]) -> Vec<Range<u64>> {
     outcomes.iter().map(&mut advance).collect()
 }
 
-/// Whether a mission made this step by itself.
+/// Whether the event is a step of a mission that the journal has made by itself.
 fn is_by_journal(event: &Event) -> bool {
     matches!(event, Event::Mission(event) if event.basis == MissionBasis::Journal)
 }

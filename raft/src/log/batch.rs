@@ -31,8 +31,8 @@ pub struct Batch {
     /// write certainly did not happen. Afterwards the result is indeterminate.
     #[serde(skip)]
     logged: Arc<AtomicBool>,
-    /// The commands that this process has already admitted, in order. Only the leader that built
-    /// the batch has them.
+    /// For each command, its *admitted* form (decoded, with checked signatures), if this process has computed that
+    /// already. The list is empty except on the leader that built the batch.
     #[serde(skip)]
     admitted: Arc<Mutex<Vec<Option<Command>>>>,
 }
@@ -109,7 +109,7 @@ impl Batch {
         Self { bytes: Arc::new(bytes), logged: Arc::default(), admitted: Arc::default() }
     }
 
-    /// Adds what this process knows of the commands: for each its admitted form, if there is one.
+    /// Attaches the admitted form of each command, in order. `None` stands for a command that is not admitted yet.
     #[must_use]
     pub fn with_admitted(self, commands: Vec<Option<Command>>) -> Self {
         Self { admitted: Arc::new(Mutex::new(commands)), ..self }

@@ -53,7 +53,7 @@ pub enum EntryOutcome {
     /// A blank or membership entry.
     #[default]
     Empty,
-    /// The batch is malformed, or was built in another term than its entry. Every node skips it.
+    /// The batch is malformed, or its term differs from the term of its entry. Every node skips it.
     Void,
     /// The batch was applied. There is one outcome per command, in the same order.
     #[serde(skip)]
@@ -83,10 +83,11 @@ pub fn openraft_config(timing: Timing) -> Result<Arc<openraft::Config>, Box<open
         // StateRoot leaf whose head a majority has cosigned. openraft's snapshots carry no proof.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
-        // In the pre-vote, `network` checks that this node may lead. A campaign at the start would skip it.
+        // In the pre-vote, `network` checks that this node may lead.
         enable_pre_vote: Some(true),
+        // A restarted leader does not campaign at once, because it would skip the pre-vote and so that check.
         enable_leader_restore: Some(false),
-        // The pauses after failed appends. A RED may wait for them.
+        // The pauses after failed appends are short, because a RED may have to wait for them.
         backoff: Some(String::from("25ms ...200ms")),
         ..openraft::Config::default()
     };

@@ -1,9 +1,11 @@
 //! The encoding of a Raft entry, for the log on disk and for AppendEntries.
 //!
 //! Layout, big-endian: term u64, index u64, kind u8, then the payload. Kind 0 is blank and has no
-//! payload. Kind 1 is a batch: its bytes up to the end. Kind 2 is a membership: the configurations
-//! (u8 count, each with a u8 count of ascending ids u64), then all nodes (u8 count, ascending ids
-//! u64). The log store adds checksums and keys.
+//! payload. Kind 1 is a batch: its bytes up to the end. The log store adds checksums and keys.
+//!
+//! Kind 2 is a membership: the number of *configurations* as u8, each configuration, and then the set of all nodes.
+//! A configuration is a set of voters, and there are two while the voters change. Each set is encoded as a u8 count and
+//! ascending ids u64.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +66,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, NotAnEntry> {
     Ok(Entry { log_id: LogId::new_term_index(term, index), payload })
 }
 
-/// Encodes a membership. `Meta` and snapshots use the same layout.
+/// Encodes a membership. The record of the last applied entry and snapshots use the same layout.
 pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
     let configurations = membership.get_joint_config();
     push_count(configurations.len(), out);

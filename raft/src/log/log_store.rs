@@ -10,9 +10,13 @@
 //! fsync. openraft counts and acknowledges this node's copy only after the fsync. It may apply a
 //! committed entry earlier, so `machine` waits for [`LogStore::synced`].
 //!
-//! Waiting rows of the peer table are written in the same batch, so they cost no fsync of their
-//! own. Every fault is final, and every later call fails. This module does not apply entries. It does
-//! not detect a disk that has lost data. The table of peers does that (`peers`).
+//! To *purge* is to delete the start of the log, which a snapshot covers. The *purge point* is the last purged entry.
+//!
+//! This module does not detect a disk that has lost data. For that, each node keeps a table of what its peers have
+//! acknowledged (`peers`). Changed rows of that table are written together with the next append, so they cost no fsync
+//! of their own.
+//!
+//! Every fault is final, and every later call fails. This module does not apply entries.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -40,11 +44,11 @@ const PURGED_KEY: &[u8] = b"raft/purged";
 /// A key above all keys of the log.
 const LOG_END: [u8; 9] = [u8::MAX; 9];
 
-/// An append to a follower gets no further entry once it has this many bytes. So a link that often
-/// loses its connection still makes progress.
+/// Once an AppendEntries message has this many bytes, no further entry is added to it. Messages are small, so that
+/// replication still makes progress if the connection often breaks.
 const READ_BYTES_MAX: usize = 128 << 10;
 
-/// Rows that one call of the engine reads. An entry can have 1 MiB.
+/// Rows that one call of the engine reads. The number is small, because each row is an entry of up to 1 MiB.
 const READ_ROWS: usize = 4;
 
 /// The synced vote and log end of this node. No crash can lose them.
@@ -65,7 +69,7 @@ pub struct LogStore<E> {
 #[derive(Debug)]
 struct SharedLog<E> {
     engine: E,
-    /// Admission of entries. It starts with each append, and apply takes the result.
+    /// The early signature checks of entries. Each append starts them, and the state machine takes the results.
     admissions: Arc<Admissions>,
     cached: Mutex<CachedLogState>,
 }
@@ -77,8 +81,9 @@ struct CachedLogState {
     last: Option<LogId>,
     /// Appends whose fsync still runs, oldest first.
     running: VecDeque<RunningAppend>,
+    /// The purge point.
     purged: Option<LogId>,
-    /// The end of the log, for reads.
+    /// The newest entries, so that most reads need no disk.
     recent: RecentEntries,
     /// Rows of `Meta` that wait for the next append.
     piggybacked_rows: Vec<Row>,
@@ -119,7 +124,8 @@ impl<E: Engine> LogStore<E> {
         &self.shared.engine
     }
 
-    /// The admissions that run beside the writes, for the state machine that applies the entries.
+    /// Turns on the signature checks that run while entries are written, and returns the handle from which the state
+    /// machine takes their results.
     pub(crate) fn admissions(&self) -> Arc<Admissions> {
         self.shared.admissions.enable();
         Arc::clone(&self.shared.admissions)
@@ -137,21 +143,22 @@ impl<E: Engine> LogStore<E> {
     /// # Errors
     /// Any fault of the engine. The entries may be lost then.
     pub(crate) async fn synced(&self, index: u64) -> Result<(), StorageFault> {
-        let covering = {
+        let covering_fsync = {
             let mut cached = self.cached();
             cached.note_finished_appends();
             if cached.durable.last.is_some_and(|last| last.index >= index) {
                 // A later append may still run. These entries do not need its fsync.
                 return Ok(());
             }
-            // Writes become durable in their order.
+            // Writes become durable in their order. So wait for the first append that reaches `index`, or for the last
+            // append if none does.
             let mut running = cached.running.iter();
             running
                 .find(|append| append.last.index >= index)
                 .or(cached.running.back())
                 .map(|append| append.synced.clone())
         };
-        match covering {
+        match covering_fsync {
             None => Ok(()),
             Some(synced) => {
                 synced.await?;
@@ -202,7 +209,7 @@ impl<E: Engine> LogStore<E> {
         }
         let synced = self.engine().write(batch, Durability::Synced);
         let synced = synced.boxed().shared();
-        // A write that has failed is known at once.
+        // Poll once without waiting. A failed write returns its error at once, and the fsync may have finished already.
         let finished = synced.clone().now_or_never().transpose()?;
         self.note_append(entries, last, synced, finished.is_some());
         // The disk syncs the entries meanwhile.
@@ -255,7 +262,8 @@ impl<E: Engine> LogStore<E> {
         self.raise_vote(vote, WriteBatch::new()).await
     }
 
-    /// Saves a vote together with `batch`. Called before openraft runs, or by openraft.
+    /// Saves a vote together with `batch`, without comparing it with the stored vote. Apart from openraft's own writes,
+    /// this may be called only before openraft runs.
     pub(crate) async fn raise_vote(&self, vote: Vote, mut batch: WriteBatch) -> Result<(), StorageFault> {
         batch.put(Family::Meta, VOTE_KEY, framed(&encode_vote(&vote)));
         self.write_synced(batch).await?;
@@ -268,6 +276,7 @@ impl<E: Engine> LogStore<E> {
         self.synced(u64::MAX).await
     }
 
+    /// Truncates the log: deletes all entries after `new_last`, or all entries if it is `None`.
     async fn remove_after(&self, new_last: Option<LogId>) -> Result<(), StorageFault> {
         self.finish_appends().await?;
         // The entries may be gone from now on, so they do not count as durable any more.
@@ -282,6 +291,7 @@ impl<E: Engine> LogStore<E> {
         self.write_synced(batch).await
     }
 
+    /// Purges the log: deletes the entries up to and including `upto`, and stores the new purge point.
     async fn remove_upto(&self, upto: LogId) -> Result<(), StorageFault> {
         self.finish_appends().await?;
         let mut batch = WriteBatch::new();
@@ -309,11 +319,12 @@ impl<E: Engine> LogStore<E> {
         Ok(memberships.last())
     }
 
-    /// Entries of `[from, to)`, up to about `bytes_max` bytes, and at least one if there is one.
+    /// Returns the entries of `[from, to)`. Stops after the entry with which their size reaches `bytes_max`, so the
+    /// first entry is returned even if it is larger than that.
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Entry>, StorageFault> {
         let recent = self.cached().recent.range(from, to, bytes_max);
         if let Some(recent) = recent {
-            // An empty scan reads nothing, and fails if the engine has failed.
+            // After a fault, reads from memory must fail too. An empty scan reads nothing, but reports such a fault.
             self.engine().scan(Family::Log, &[], &[], 0)?;
             return Ok(recent);
         }
@@ -373,7 +384,7 @@ impl CachedLogState {
             let synced = append.synced.clone().now_or_never();
             matches!(synced, Some(Ok(())))
         };
-        // Writes become durable in their order.
+        // Writes become durable in their order, so all appends before the last synced one are durable too.
         if let Some(at) = self.running.iter().rposition(is_synced) {
             self.durable.last = Some(self.running[at].last);
             self.running.drain(..=at);
@@ -394,8 +405,8 @@ impl<E: Engine> RaftLogReader<TypeConfig> for LogStore<E> {
         Ok(self.read(start, end, READ_BYTES_MAX)?)
     }
 
-    /// openraft reads the vote once, when it starts. With a committed vote the node would name its
-    /// old leader and look ready, before it has heard from any leader.
+    /// Returns the stored vote, always as not committed. openraft reads the vote once, when it starts. With a committed
+    /// vote the node would report its old leader and look ready, before it has heard from any leader.
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let vote = read_meta(self.engine(), VOTE_KEY, "vote", decode_vote);
         let vote = vote.map_err(|fault| self.engine().record_fault(fault))?;

@@ -40,13 +40,13 @@ impl RecentEntries {
         }
     }
 
-    /// Forgets everything. The log has lost entries at one of its ends.
+    /// Forgets everything. The log store calls this when it deletes entries at either end of the log.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// The entries of `[from, to)`, up to about `bytes_max` bytes, and at least one. `None` if the
-    /// entry at `from` is not kept.
+    /// Returns the entries of `[from, to)`, and stops after the entry with which their size reaches `bytes_max`.
+    /// `None` if the range is empty, or the entry at `from` is not kept here.
     pub(crate) fn range(&self, from: u64, to: u64, bytes_max: usize) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.log_id.index;
         let skipped = usize::try_from(from.checked_sub(first)?).ok()?;

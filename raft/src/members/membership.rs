@@ -7,12 +7,16 @@
 //!   roster event applied ─▶ next ─▶ add learner ─▶ caught up ─▶ joint ─▶ uniform ─▶ … ─▶ followed
 //! ```
 //!
+//! A voter is added or removed in two entries. The first begins a *joint step*, in which Raft needs majorities of both
+//! the old and the new voters. The second ends it, and leaves one (*uniform*) set of voters.
+//!
 //! A follower checks each membership entry of the leader against its own applied roster. The entry
 //! must leave the voters unchanged, begin a joint step towards the roster, or end the joint step in
 //! progress. Otherwise the follower accepts only the entries before it, and answers with a partial
-//! success. If the entry was only early, the leader's retry passes once the follower has applied
-//! the change of the roster. Applied entries are not checked again. Until the genesis is applied,
-//! the roster of the genesis file is used.
+//! success. If the follower was only behind, it accepts the leader's retry once it has applied the change of the
+//! roster.
+//!
+//! Applied entries are not checked again. Until the genesis is applied, the roster of the genesis file is used.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,10 +26,10 @@ use redlatch_types::NodeId;
 
 use crate::log::config::{Entry, Membership};
 
-/// A node has caught up if it lacks at most this many entries. They take only a moment to write.
+/// A node has caught up if it lacks at most this many entries. It can write that many in a moment.
 pub(crate) const CAUGHT_UP_ENTRIES: u64 = 64;
 
-/// The nodes of a roster, by seat.
+/// The nodes of a roster, divided into voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seats {
     /// Nodes that vote.
@@ -62,7 +66,9 @@ impl Seats {
         let are_voters_allowed = match (now.get_joint_config().as_slice(), next.get_joint_config().as_slice()) {
             // The first entry of a log.
             ([], [first]) => *first == self.voters,
+            // Only learners change.
             ([current], [next]) => current == next,
+            // The start of a joint step.
             ([current], [before, after]) => current == before && self.is_step(before, after),
             // The end of a joint step.
             ([_, after], [next]) => after == next,
@@ -71,7 +77,7 @@ impl Seats {
         are_voters_allowed && nodes(next).is_subset(&allowed_nodes)
     }
 
-    /// Whether the step changes one node towards the roster.
+    /// Whether the voters `after` differ from those `before` in exactly one node, and the roster asks for that change.
     fn is_step(&self, before: &BTreeSet<u64>, after: &BTreeSet<u64>) -> bool {
         let mut changed = before.symmetric_difference(after);
         match (changed.next(), changed.next()) {
@@ -80,16 +86,16 @@ impl Seats {
         }
     }
 
-    /// Whether `membership` equals this roster, with no step in progress. A snapshot needs this. A
-    /// learner may be missing, because it does not count.
+    /// Whether `membership` equals this roster, with no step in progress. A snapshot needs this. A learner of the
+    /// roster may be missing in `membership`, because learners count for no majority.
     #[must_use]
     pub fn equals(&self, membership: &Membership) -> bool {
         let voters = membership.get_joint_config().as_slice();
         voters == [self.voters.clone()] && nodes(membership).is_subset(&self.all())
     }
 
-    /// Number of entries before the first forbidden one. `now` is the membership before `entries`,
-    /// and `applied` is the index of the last applied entry.
+    /// Returns how many of `entries` come before the first membership that this roster forbids. `now` is the membership
+    /// before `entries`, and `applied` is the index of the last applied entry.
     #[must_use]
     pub fn accepted_count(&self, now: &Membership, applied: Option<u64>, entries: &[Entry]) -> usize {
         let mut now = now;
@@ -109,8 +115,8 @@ impl Seats {
     }
 }
 
-/// Whether `node` can help to form every majority that `membership` needs. During the joint step of
-/// its promotion it cannot: the voters before the step must agree without it.
+/// Whether `node` is in every set of voters of `membership`, and so counts for every majority. This is not yet so
+/// during the joint step that promotes the node, because the old voters need a majority without it.
 pub(crate) fn is_in_every_majority(membership: &Membership, node: u64) -> bool {
     let mut voter_sets = membership.get_joint_config().iter();
     voter_sets.all(|voters| voters.contains(&node))
@@ -145,8 +151,8 @@ pub enum Step {
 }
 
 impl Step {
-    /// The membership that this step writes after `now`. openraft would change one voter without a
-    /// joint step, which [`Seats::permits`] refuses.
+    /// Returns the membership that this step writes after `now`. It is computed here, because openraft would change a
+    /// single voter without a joint step, and [`Seats::permits`] refuses that.
     pub(crate) fn membership_after(self, now: &Membership) -> Membership {
         let mut voter_sets = now.get_joint_config().clone();
         let mut learners = BTreeSet::from_iter(now.non_write_voter_ids());
@@ -197,15 +203,19 @@ pub struct MembershipView<'a> {
 }
 
 impl MembershipView<'_> {
-    /// The next step. Learners come first, because they decide nothing. Then comes a new voter that
-    /// has caught up, and then a voter that leaves. A replaced node stays until its replacement has
-    /// caught up. A leader that has left the roster hands over before all that. A node that joins or
-    /// restarts accepts nothing from it, so its steps might never commit.
+    /// Returns the next step.
+    ///
+    /// A leader that has left the roster hands over first, as soon as a remaining voter has the whole log. Nodes that
+    /// join or restart accept nothing from such a leader, so its steps might never commit.
+    ///
+    /// Otherwise an open joint step is ended. Then learners are dropped and added, because that affects no majority.
+    /// Then a new voter that has caught up is promoted. Last, a voter that leaves is retired, but a replaced voter
+    /// stays until its replacement has caught up.
     #[must_use]
     pub fn next(&self) -> Step {
-        let wanted = self.seats.all();
+        let roster_nodes = self.seats.all();
         let mut remaining_voters = self.membership.voter_ids().filter(|it| self.seats.voters.contains(it));
-        if !wanted.contains(&self.own_id) && remaining_voters.any(|it| self.fully_caught_up.contains(&it)) {
+        if !roster_nodes.contains(&self.own_id) && remaining_voters.any(|it| self.fully_caught_up.contains(&it)) {
             return Step::HandOver;
         }
         let voters = match self.membership.get_joint_config().as_slice() {
@@ -214,12 +224,12 @@ impl MembershipView<'_> {
             [] => return Step::Followed,
             _ => return Step::Close,
         };
-        let present = nodes(self.membership);
-        let learners = || present.difference(voters);
-        if let Some(node) = learners().find(|node| !wanted.contains(node) || self.rejoined_nodes.contains(node)) {
+        let member_nodes = nodes(self.membership);
+        let learners = || member_nodes.difference(voters);
+        if let Some(node) = learners().find(|node| !roster_nodes.contains(node) || self.rejoined_nodes.contains(node)) {
             return Step::Drop(NodeId(*node));
         }
-        if let Some(node) = wanted.difference(&present).next() {
+        if let Some(node) = roster_nodes.difference(&member_nodes).next() {
             return Step::AddLearner(NodeId(*node));
         }
         let mut joining = self.seats.voters.difference(voters);
@@ -228,6 +238,7 @@ impl MembershipView<'_> {
             return Step::Promote(NodeId(*node));
         }
         let leaving = voters.difference(&self.seats.voters).next();
+        // While a new voter catches up, do not let the number of voters fall below that of the roster.
         let awaits_replacement = first_joining.is_some() && voters.len() <= self.seats.voters.len();
         match (leaving, first_joining) {
             (Some(node), _) if !awaits_replacement => Step::Retire(NodeId(*node)),

@@ -1,19 +1,22 @@
 //! Records on disk whether this node has rejoined with a new disk, and in which entry. Rosters from
 //! earlier entries refer to the lost disk, so they give this node no vote.
+//!
+//! A node whose disk has lost data *returns* as a learner: it asks the leader to put a `Rejoin` command into the
+//! journal (`tasks/rejoin.rs`). A roster *covers* the disk if it is in force at that entry or later.
 
 use std::sync::{Mutex, PoisonError};
 
 use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch, framed, unframed};
 
 const REJOIN_KEY: &[u8] = b"peer/rejoin";
-/// In the record: the `Rejoin` is not journaled yet.
+/// The record's value while the `Rejoin` is not in the journal yet. Afterwards the value is the index of its entry.
 const NOT_JOURNALED: u64 = u64::MAX;
-/// In the record: a damaged log was cut, and the return has not begun. Earlier builds refuse this
+/// The record's value after a damaged write-ahead log was cut, until the return begins. Earlier builds refuse this
 /// value, so they cannot vote with such a store either.
 const LOG_CUT: &[u8] = b"cut";
 
-/// The mark for a store whose damaged log is cut, or that leaves quarantine. It may have lost a vote or an
-/// acknowledged entry, even if no peer remembers it. So a node with this mark comes back as a learner.
+/// Returns the write that marks a store whose damaged log is cut, or that leaves quarantine. Such a store may have lost
+/// a vote or an acknowledged entry, even if no peer remembers them. So a node with this mark comes back as a learner.
 pub fn cut_log_mark() -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Meta, REJOIN_KEY, framed(LOG_CUT));
@@ -31,7 +34,7 @@ pub(crate) enum DiskCoveredSince {
     Entry(u64),
 }
 
-/// The record and its current value.
+/// The rejoin record on disk, with a copy of its value in memory.
 #[derive(Debug)]
 pub(crate) struct RejoinRecord<E> {
     engine: E,
@@ -60,13 +63,14 @@ impl<E: Engine> RejoinRecord<E> {
         self.was_log_cut
     }
 
-    /// The current value.
+    /// Returns from which entry on the roster refers to this disk.
     pub(crate) fn since(&self) -> DiskCoveredSince {
         // The value is plain, so it stays usable after a panic elsewhere.
         *self.since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a roster that entry `index` applied refers to this disk.
+    /// Whether the roster that is in force after the entry `index` refers to this disk. `None` means that no entry is
+    /// applied yet.
     pub(crate) fn roster_covers_disk(&self, index: Option<u64>) -> bool {
         match self.since() {
             DiskCoveredSince::Always => true,
@@ -75,7 +79,8 @@ impl<E: Engine> RejoinRecord<E> {
         }
     }
 
-    /// Starts a return. The record goes into the batch that also raises vote and incarnation.
+    /// Starts a return, and puts the record into `batch`. The caller writes that batch together with the node's raised
+    /// vote and boot number (its *incarnation*).
     pub(crate) fn begin(&self, batch: &mut WriteBatch) {
         self.set(DiskCoveredSince::Unknown);
         batch.put(Family::Meta, REJOIN_KEY, encode(NOT_JOURNALED));

@@ -6,7 +6,7 @@ use std::fmt;
 /// A node's standing in the roster that it has applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// A voter. It votes, cosigns and counts.
+    /// A voter. It votes, cosigns and counts towards majorities.
     Voter,
     /// A learner. It receives the journal, and has no vote.
     Learner,
@@ -28,7 +28,7 @@ impl Standing {
         }
     }
 
-    /// Whether the node votes, cosigns and counts.
+    /// Whether the node votes, cosigns and counts towards majorities.
     #[must_use]
     pub fn counts(self) -> bool {
         self == Standing::Voter

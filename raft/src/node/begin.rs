@@ -1,9 +1,9 @@
-//! The first entry of the journal. A development organism begins by itself. A production organism
-//! begins only when [`RaftNode::begin`] is called on a node. Its other nodes get the log from there.
-//! A new history of the journal begins by itself on all restored nodes.
+//! Writes the first entry of the Raft log, and so *begins* the journal. A development organism begins by itself. A
+//! production organism begins only when [`RaftNode::begin`] is called on a node. Its other nodes get the log from
+//! there. A new history of the journal begins by itself on all restored nodes.
 //!
 //! An empty disk can also be a wiped one. So in production it takes part only after *every* other
-//! voter has confirmed that it remembers nothing of this disk. Two wiped nodes of three never begin
+//! voter has confirmed that it remembers nothing of this disk. As a result, two wiped nodes of three never begin
 //! a second journal, and they elect no leader that lacks entries. The same holds for a disk that was
 //! restored from a backup, because it may have been restored before.
 
@@ -20,7 +20,7 @@ use crate::planted::Bug;
 use crate::shared::{Raft, Shared};
 use crate::tasks::hello;
 
-/// How often a beginning checks for the first entry.
+/// How many times `begin` checks whether the first entry is on disk, before it gives up.
 const ENTRY_CHECKS_MAX: u32 = 40;
 /// Pause between two of these checks.
 const ENTRY_PAUSE: Duration = Duration::from_millis(50);
@@ -50,15 +50,15 @@ impl<E: Engine> RaftNode<E> {
         self.shared.log_store.durable().last.is_some() || self.shared.is_restored()
     }
 
-    /// Voters that have not confirmed the disk of this node yet. Until then it takes no part in
-    /// elections.
+    /// Returns the voters that have not confirmed the disk of this node yet. Until all have confirmed it, this node
+    /// takes no part in elections.
     pub fn unconfirmed_by(&self) -> Vec<NodeId> {
         let voters = self.shared.unconfirmed_by();
         voters.iter().copied().map(NodeId).collect()
     }
 
     /// Whether this node comes back with a new disk (`Rejoin`). It then waits for the journal of the
-    /// others, and answers no `Hello`.
+    /// others, and does not answer their questions about their own disks (`Hello`).
     pub fn has_new_disk(&self) -> bool {
         !self.shared.machine.roster_covers_disk()
     }
@@ -80,12 +80,12 @@ impl<E: Engine> RaftNode<E> {
             return Err(BeginError::DiskUnconfirmed);
         }
         let begun = initialize(&self.shared, &self.raft).await;
-        // Another call may have been faster.
+        // Ignore an error if the log is initialized anyway, because another call may have been faster.
         if !matches!(self.raft.is_initialized().await, Ok(true)) {
             begun?;
         }
-        // openraft also writes nothing if this node has voted for another one, which then sends the
-        // entry.
+        // Wait for the entry. If this node has voted for another node, openraft has written nothing here, and that node
+        // sends the entry.
         for _ in 0..ENTRY_CHECKS_MAX {
             if self.has_begun() {
                 return Ok(());
@@ -96,7 +96,8 @@ impl<E: Engine> RaftNode<E> {
     }
 }
 
-/// What a node with an empty log does when it starts.
+/// Prepares a node with an empty log when it starts. A development node writes the first entry at once. Other nodes
+/// first have their disk confirmed, and a restored node then writes the first entry.
 pub(super) async fn at_start<E: Engine>(
     shared: &Arc<Shared<E>>,
     raft: &Raft<E>,
@@ -114,7 +115,7 @@ pub(super) async fn at_start<E: Engine>(
 }
 
 /// Lets a voter with an empty log take part only after every other voter has confirmed the disk.
-/// With `raft`, the node then writes the first entry.
+/// If `raft` is given, the node then writes the first entry.
 fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft<E>>) {
     if !shared.machine.counts() || shared.log_store.durable().last.is_some() {
         return;
@@ -140,9 +141,9 @@ fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft<E>>) {
 /// others.
 async fn initialize<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Result<(), StartError> {
     let seats = shared.seats();
-    let consensus = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
-    if !shared.machine.counts() || raft.is_initialized().await.map_err(|error| consensus(&error))? {
+    let consensus_error = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
+    if !shared.machine.counts() || raft.is_initialized().await.map_err(|error| consensus_error(&error))? {
         return Ok(());
     }
-    raft.initialize(seats.voters).await.map_err(|error| consensus(&error))
+    raft.initialize(seats.voters).await.map_err(|error| consensus_error(&error))
 }

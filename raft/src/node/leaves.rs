@@ -9,7 +9,7 @@ use crate::engine::{Engine, StorageFault, Usage};
 const LEAVES_BYTES_MAX: usize = 4 << 20;
 
 impl<E: Engine> RaftNode<E> {
-    /// One leaf.
+    /// Returns the leaf at `position`. `None` if this node does not have it.
     ///
     /// # Errors
     /// Any fault of the store. `Archive` if the leaf is in the archive folder and cannot be read.
@@ -29,7 +29,7 @@ impl<E: Engine> RaftNode<E> {
         self.shared.archive.find(key)
     }
 
-    /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
+    /// Returns the leaf positions that the index has under the keys in `[from, to)`, for at most `limit` keys.
     pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         self.shared.archive.find_between(from, to, limit)
     }

@@ -1,18 +1,21 @@
-//! The vote and incarnation with which a node returns after its disk has lost data. The incarnation
-//! counts the boots of a disk. Both are above everything that the node may have promised before.
+//! Computes the *floor*: the vote and incarnation with which a node returns after its disk has lost data.
+//! The *incarnation* counts the boots of a disk. Both values are above everything that the node may have used before.
+//!
+//! `tasks/hello.rs` computes the floor at the start, from the peers' tables. A table has one row for each node, with
+//! that node's highest known vote and incarnation.
 
 use crate::peer::peers::{PeerTable, VoteMark};
 
 /// Vote and incarnation for a node that comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PromiseFloor {
-    /// Above the vote in every row. It names no candidate.
+    /// A vote for no candidate, in a term above the terms of all rows.
     pub(crate) vote: VoteMark,
     /// Above every remembered boot of this node.
     pub(crate) incarnation: u64,
 }
 
-/// The floor above everything in `tables`.
+/// Returns a floor above the votes of all nodes in `tables`, and above the incarnations of this node there.
 pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>) -> PromiseFloor {
     let mut term = 0;
     let mut incarnation = 0;

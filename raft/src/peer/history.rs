@@ -7,11 +7,12 @@
 //! ```
 //!
 //! A node that still has the old history could otherwise raise the term of the new nodes, or vote
-//! with them. Each call and each answer names the history, except in the first one. Earlier builds
-//! ignore the key, so their answers are refused too.
+//! with them. So each call and each answer states its history under the metadata key `redlatch-history`. Nodes of the
+//! first history omit the key. Earlier builds ignore the key and do not send it, so a node of a later history refuses
+//! their answers too.
 //!
-//! The names prove nothing. A node that hears of a later history fetches the chain of rosters, and
-//! ends only if the root has signed the act that begins it.
+//! The key's value is not signed, and proves nothing. A node that hears of a later history fetches the chain of
+//! rosters. It ends its process only if the root has signed the act that begins that history.
 
 use redlatch_types::Digest;
 use tokio::sync::Notify;
@@ -35,7 +36,7 @@ pub(crate) struct HistoryGuard {
 }
 
 impl HistoryGuard {
-    /// `act` is the digest of the act that began history `number`. `None` in the first history.
+    /// `act` is the digest of the act that began history `number`. It is `None` in the first history.
     pub(crate) fn new(number: u64, act: Option<Digest>) -> Self {
         let value = |act: Digest| {
             let value = format!("{number}/{act}").parse::<AsciiMetadataValue>();
@@ -44,7 +45,7 @@ impl HistoryGuard {
         Self { number, own_value: act.map(value), later_history: Notify::new() }
     }
 
-    /// Names this node's history in a call or an answer.
+    /// Adds this node's history to the metadata of a call or an answer.
     pub(crate) fn mark(&self, metadata: &mut MetadataMap) {
         if let Some(value) = &self.own_value {
             metadata.insert(HISTORY_KEY, value.clone());
@@ -81,7 +82,7 @@ impl HistoryGuard {
         Ok(answer)
     }
 
-    /// Waits until a peer names a later history. It may be wrong.
+    /// Waits until a peer names a later history. The peer's claim is not verified.
     pub(crate) async fn later_history_named(&self) {
         self.later_history.notified().await;
     }

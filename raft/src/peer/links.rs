@@ -1,6 +1,6 @@
-//! Connections to the other nodes. Each peer has two, so that large transfers never delay
-//! heartbeats and votes. Every answer has a deadline, because a blocked connection reports no error
-//! by itself.
+//! Connections (*links*) to the other nodes. Each peer has two: `control` for short calls, and `bulk` for large
+//! transfers. So large transfers never delay heartbeats and votes. Every answer has a deadline, because a blocked
+//! connection reports no error by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -48,8 +48,8 @@ pub enum PeerAddressError {
     Name(NodeId),
 }
 
-/// Checks the configured addresses of the other nodes in a roster. With `is_first_start` all of them
-/// must have one.
+/// Checks the configured addresses of the other nodes in a roster. A missing address is an error only if
+/// `is_first_start` is set.
 pub fn check_peers(
     own_id: NodeId,
     roster: &RosterV1,
@@ -70,8 +70,8 @@ pub fn check_peers(
 }
 
 /// Links to the nodes of the roster, and to removed nodes that openraft still uses. An address comes
-/// from this node's configuration, or else from the peer's admission. The pinned key decides who has
-/// answered.
+/// from this node's configuration, or else from the peer's admission in the journal. A peer is identified by its pinned
+/// key, and not by its address.
 #[derive(Debug)]
 pub struct Links {
     own_id: u64,
@@ -79,6 +79,7 @@ pub struct Links {
     addresses: BTreeMap<String, String>,
     dialer: Dialer,
     peers: RwLock<BTreeMap<u64, PeerLinks>>,
+    /// The number that the next session gets.
     sessions: AtomicU64,
     /// The history of this node's journal. Peers must have the same one.
     pub(crate) history: HistoryGuard,
@@ -126,11 +127,12 @@ impl Links {
         };
         let directory = links.dialer.directory();
         directory.learn_roster(roster);
-        let latest = directory.roster();
+        let latest_roster = directory.roster();
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != own_id) {
-            // An empty disk begins with the roster of the genesis, whose nodes may have left since.
+            // A node that may have left needs no address. That holds for all nodes of the genesis' roster, because an
+            // empty disk begins with that roster however old it is.
             let may_have_left = roster.roster_epoch == RosterEpoch(1)
-                || latest.as_ref().is_some_and(|it| it.node(node.node_id).is_none());
+                || latest_roster.as_ref().is_some_and(|it| it.node(node.node_id).is_none());
             match links.dial(node) {
                 Ok(link) => _ = links.write().insert(node.node_id.0, link),
                 Err(PeerAddressError::Missing(_)) if may_have_left => {}
@@ -140,8 +142,8 @@ impl Links {
         Ok(links)
     }
 
-    /// Adds links to the nodes of a new roster, and drops those that neither the roster nor
-    /// `still_used` names. Returns the new sessions, and why some nodes cannot be called.
+    /// Adds links to the nodes of a new roster, and drops the links to nodes that are neither in the roster nor in
+    /// `still_used`. Returns the new sessions, and why some nodes cannot be called.
     pub(crate) fn follow(
         &self,
         roster: &RosterV1,
@@ -149,7 +151,7 @@ impl Links {
     ) -> (Vec<Session>, Vec<PeerAddressError>) {
         self.dialer.directory().learn_roster(roster);
         let addresses = self.addresses();
-        let mut new = Vec::new();
+        let mut new_sessions = Vec::new();
         let mut errors = Vec::new();
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != self.own_id) {
             let id = node.node_id.0;
@@ -161,17 +163,17 @@ impl Links {
             }
             match self.dial(node) {
                 Ok(link) => {
-                    new.push(link.session);
+                    new_sessions.push(link.session);
                     self.write().insert(id, link);
                 }
                 Err(error) => errors.push(error),
             }
         }
         self.write().retain(|id, _| roster.node(NodeId(*id)).is_some() || still_used.contains(id));
-        (new, errors)
+        (new_sessions, errors)
     }
 
-    /// Clients for every node with an address, in the roster or not.
+    /// Returns the name and a client of every node with a known address, whether it is in the roster or not.
     pub(crate) fn configured_nodes(&self) -> Vec<(String, Client)> {
         let dial = |(name, address): (&String, &String)| {
             let identity = PeerIdentity::new(self.organism, Role::Node, name.as_str()).ok()?;
@@ -181,7 +183,7 @@ impl Links {
         self.addresses().iter().filter_map(dial).collect()
     }
 
-    /// The admissions that this node knows.
+    /// The keys and addresses of the admitted parties, as far as this node knows them.
     pub(crate) fn directory(&self) -> &Directory {
         self.dialer.directory()
     }
@@ -274,14 +276,14 @@ impl Links {
         self.history.check_answer(answer).map(Response::into_inner)
     }
 
-    /// Names this node's history and the called peer.
+    /// Adds this node's history and the number of the called peer to a call's metadata.
     pub(crate) fn mark_call(&self, peer: u64, metadata: &mut MetadataMap) {
         self.history.mark(metadata);
         metadata.insert(CALLEE_KEY, peer.into());
     }
 
     /// Refuses a call of another history, or for another node. A new node may have the name and address
-    /// of a lost one. If it answered for both numbers, Raft would count its disk twice.
+    /// of a lost node, but it has another number. If it answered for both numbers, Raft would count its disk twice.
     pub(crate) fn check_call(&self, metadata: &MetadataMap) -> Result<(), Status> {
         self.history.check(metadata)?;
         let callee = metadata.get(CALLEE_KEY).map(|it| it.to_str().unwrap_or_default().parse::<u64>());
@@ -335,7 +337,7 @@ async fn answer_to<T, Q, F>(
 where
     F: Future<Output = Result<Response<T>, Status>>,
 {
-    // This lets the server stop as well. Only the local deadline is reliable.
+    // Tell the server the deadline, so that it can stop its work too. Only the local timeout below is reliable.
     request.set_timeout(deadline);
     match world::timeout(deadline, call(request)).await {
         Ok(answer) => answer,

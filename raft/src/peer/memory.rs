@@ -1,6 +1,9 @@
 //! The peer table of a running node: what the nodes remember of each other's disks. If a disk loses
 //! data, the tables of the peers show it. [`crate::peer::peers`] has the rules.
 //!
+//! A *promise* is a vote or an acknowledged entry, which a node must never forget. The *incarnation* counts the boots
+//! of a disk. The table has one row for each node, with that node's incarnation and highest promises.
+//!
 //! The node merges the table of every answer into its own, and sends its own with every answer. The
 //! table is written together with the next append of the log, so it costs no fsync.
 
@@ -72,8 +75,8 @@ impl<E: Engine> PeerMemory<E> {
         self.disk().incarnation
     }
 
-    /// The disk as it was at the start of this process, or as the node has raised it since to come
-    /// back.
+    /// Returns the state of the disk at the start of this process. If the node has rejoined since, vote and incarnation
+    /// are the values of `raise`.
     pub fn disk(&self) -> DiskState {
         *self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -95,18 +98,18 @@ impl<E: Engine> PeerMemory<E> {
         self.lock().clone()
     }
 
-    /// Merges a peer's table. Rows about nodes outside `known` are ignored.
+    /// Merges a peer's table. Rows about nodes outside `known_nodes` are ignored.
     ///
     /// # Errors
     /// [`PeerRemembersMore`] if the peer remembers more of this node than the node ever had. The process
     /// must stop voting and end.
-    pub fn merge_rows(&self, rows: &PeerTable, known: &BTreeSet<u64>) -> Result<(), PeerRemembersMore> {
+    pub fn merge_rows(&self, rows: &PeerTable, known_nodes: &BTreeSet<u64>) -> Result<(), PeerRemembersMore> {
         let mut table = self.lock();
         let mut changed = false;
         for row in rows.rows() {
             if row.node == self.own_id {
                 self.check_own(row, &table)?;
-            } else if known.contains(&row.node) {
+            } else if known_nodes.contains(&row.node) {
                 changed |= table.merge_rows(row);
             }
         }
@@ -131,8 +134,10 @@ impl<E: Engine> PeerMemory<E> {
         }
     }
 
-    /// Checks a peer's row about this node. The node records each promise in its own row before it
-    /// sends it. So no honest peer remembers more than this row and the disk at boot.
+    /// Checks that a peer's row about this node has nothing that this node has forgotten.
+    ///
+    /// This node records each promise in its own row of `table` before it sends the promise. So whatever an honest peer
+    /// remembers is either in that row, or was on the disk at boot.
     fn check_own(&self, row: &PeerRow, table: &PeerTable) -> Result<(), PeerRemembersMore> {
         let disk = self.disk();
         let is_boot_forgotten = row.incarnation > disk.incarnation;

@@ -1,7 +1,7 @@
 //! Detects a disk that has lost data, for example because an old backup was restored. A node with
 //! such a disk could vote twice in one term. So every node keeps a table with one row for each
-//! node's disk, and a restarted node asks its peers for their rows before it votes. Pure: no I/O,
-//! no openraft, no clock.
+//! node's disk, and a restarted node asks its peers for their rows before it votes. That call is `Hello`. This file is
+//! pure: it uses no I/O, no openraft and no clock.
 //!
 //! A row contains only what its node had made durable: the highest vote, and the last entry that
 //! the node had acknowledged *under that vote*. Raft truncates an acknowledged entry only under a
@@ -43,7 +43,8 @@ enum VoteOrder {
 }
 
 impl VoteMark {
-    /// In one term a committed vote is above an uncommitted one, for any candidate.
+    /// Compares two votes by term. Within one term, a committed vote is above an uncommitted vote, whatever their
+    /// candidates are. Among the rest, a vote for a candidate is above a vote for no candidate.
     fn compare(&self, other: &VoteMark) -> VoteOrder {
         let rank = (self.term, self.committed).cmp(&(other.term, other.committed));
         if rank != Ordering::Equal {
@@ -142,8 +143,8 @@ pub enum HelloVerdict {
 
 /// Judges the answers to `Hello`. `answers` holds the table of each voter that answered.
 ///
-/// Peers record no row from a `Hello`. So if a peer knows this boot's incarnation, the number was
-/// used before, and the disk has forgotten a boot.
+/// Peers do not store the incarnation that they get with a `Hello`. So if a peer's row already has this boot's
+/// incarnation, an earlier boot has used that number, and the disk has forgotten that boot.
 #[must_use]
 pub fn judge_hello(
     own_id: u64,
@@ -195,18 +196,18 @@ impl PeerTable {
         if self.0.len() >= ROWS_MAX && !self.0.contains_key(&row.node) {
             return false;
         }
-        let known = self.0.entry(row.node).or_insert(PeerRow {
+        let stored_row = self.0.entry(row.node).or_insert(PeerRow {
             node: row.node,
             incarnation: 0,
             vote: VoteMark::default(),
             log: None,
         });
-        let before = *known;
-        known.join(row);
-        *known != before
+        let before = *stored_row;
+        stored_row.join(row);
+        *stored_row != before
     }
 
-    /// Forgets all nodes that `keep` does not name.
+    /// Forgets all nodes that are not in `keep`.
     pub fn retain(&mut self, keep: &BTreeSet<u64>) {
         self.0.retain(|node, _| keep.contains(node));
     }

@@ -62,8 +62,10 @@ pub(crate) fn vote_in(vote: Option<v1::RaftVote>) -> Result<Vote, Malformed> {
     Ok(vote_of(&VoteMark { term: vote.term, node: vote.node, committed: vote.committed }))
 }
 
-/// The vote in a peer's answer to a request with the vote `own`. A peer cannot make this node the
-/// candidate or the leader of a later term. openraft does not check that.
+/// Reads the vote in a peer's answer. `own` is the vote that this node has sent in its request.
+///
+/// A faulty peer could answer with a vote for this node in a later term, and so make this node the candidate or the
+/// leader of that term. openraft does not check that. So such a vote is replaced by a vote for no candidate.
 pub(crate) fn answered_vote_in(vote: Option<v1::RaftVote>, own: &Vote) -> Result<Vote, Malformed> {
     let vote = vote_in(vote)?;
     let LeaderId { term, voted_for } = vote.leader_id;
@@ -105,7 +107,7 @@ pub(crate) fn rows_in(rows: Vec<v1::PeerRow>) -> Result<PeerTable, Malformed> {
     Ok(table)
 }
 
-/// The answer to an append that ended with the entry `last`.
+/// Converts the result of an append whose last entry was `last`. A success that ends before `last` is partial.
 pub(crate) fn append_result_out(result: &AppendResult<TypeConfig>, last: Option<LogId>) -> v1::append_response::Result {
     use v1::append_response::{Conflict, Partial, Result, Success};
     match result {

@@ -5,8 +5,11 @@
 //!                         └▶ applied here, as a new leader would ─▶ more leaves
 //! ```
 //!
-//! The lost majority may have acknowledged a command that this node has only in its log. Nothing in
-//! the store changes, and nothing here is proven: the caller decides every leaf again.
+//! The end of the log matters, because the lost majority may have acknowledged a command that this node has only in its
+//! log. A recovery collects these leaves for the new history.
+//!
+//! Nothing in the store changes. Nothing here is proven either: the caller checks every leaf again by the journal's
+//! rules.
 
 use openraft::{EntryPayload, RaftLogReader};
 use redlatch_journal::State;
@@ -25,13 +28,13 @@ pub struct StoppedStore<E> {
     engine: E,
 }
 
-/// The leaves to which the end of a log leads.
+/// The result of applying the entries at the end of a log, which the node had not applied yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEnd {
-    /// The leaves, after those that the node had applied.
+    /// The new leaves. They follow the leaves that the node had applied.
     pub leaves: Vec<Vec<u8>>,
-    /// Term of the last entry. The later of two logs is the one that a majority may have
-    /// acknowledged.
+    /// Term of the last entry. If the logs of two nodes differ, a majority may have acknowledged the log that ends with
+    /// the higher term and index.
     pub term: u64,
     /// Index of the last entry.
     pub index: u64,
@@ -43,7 +46,8 @@ impl<E: Engine> StoppedStore<E> {
         Self { engine }
     }
 
-    /// Number of leaves that the node had applied, up to the first one that it lacked.
+    /// Returns the number of leaves that the node had applied. If it still lacked leaves after a snapshot, only those
+    /// before the first missing leaf count.
     pub fn size(&self) -> Result<u64, StorageFault> {
         if let Some(gap) = Gap::stored(&self.engine)? {
             return Ok(gap.from);
@@ -62,7 +66,7 @@ impl<E: Engine> StoppedStore<E> {
         Ok(base::stored(&self.engine)?.map(|(_, act)| act))
     }
 
-    /// Whether the log has an entry. That of a restored store has none until its history begins.
+    /// Whether the log has an entry. The log of a restored store is empty until its history begins.
     pub fn has_log(&self) -> Result<bool, StorageFault> {
         let log = LogStore::open(self.engine.clone())?;
         Ok(log.durable().last.is_some())
@@ -73,8 +77,8 @@ impl<E: Engine> StoppedStore<E> {
         Archive::new(self.engine.clone()).leaves(from, to, usize::MAX)
     }
 
-    /// Applies the entries that the node had not applied. `state` is the state after its leaves.
-    /// `None` if the log is empty, or if the node lacked leaves.
+    /// Applies the entries that the node had not applied, and returns their leaves. `state` must be the state after the
+    /// node's stored leaves. Returns `None` if the log is empty, or if the node lacked leaves.
     ///
     /// # Errors
     /// Any fault of the store. `Corrupt` if an entry is missing.

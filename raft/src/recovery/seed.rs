@@ -6,12 +6,15 @@
 //!   act of the root ─▶ State::begin_history ─▶ first leaves ────────┴▶ base record: the store is complete
 //! ```
 //!
+//! Each leaf of the backup is checked: its signatures must be valid, and the journal's rules must give the same leaf
+//! again. The *links* are the receipts of the changes of the roster. The *base record* holds the state after the act.
+//!
 //! The result depends only on the leaves, the links and the act. So all nodes begin with equal
 //! stores, and no node has to trust another one. If the process ends early, no node opens the store
 //! ([`crate::apply::base`]), and the restore begins again with a new one.
 //!
 //! This module reads no files. It does not choose what the new history keeps: the root has signed
-//! that.
+//! that choice in the act.
 
 use futures::executor::block_on;
 use redlatch_base::exit::{ExitCode, ProcessError};
@@ -112,9 +115,8 @@ pub struct Seeded {
     pub digest: Digest,
 }
 
-/// Writes the leaves that `act` keeps, and the act after them, into a new store. There may be more
-/// `leaves`. `links` are the receipts of all changes of the roster, in order. `progress` gets the
-/// number of leaves so far.
+/// Writes the leaves that `act` keeps, and the act after them, into a new store. Further `leaves` are ignored. `links`
+/// are the receipts of all changes of the roster, in order. `progress` is called with the number of leaves so far.
 ///
 /// Blocks until the disk has answered. A simulated disk must therefore have no delay.
 ///
@@ -169,7 +171,7 @@ fn seed_in_batches<E: Engine>(
         block_on(engine.write(batch, Durability::Buffered))?;
     }
     let (genesis, state) = kept.finish(recovery)?;
-    let (batch, digest) = first_entries(state, &genesis, links, &act)?;
+    let (batch, digest) = final_batch(state, &genesis, links, &act)?;
     block_on(engine.write(batch, Durability::Synced))?;
     Ok(Seeded { leaves: recovery.kept.size, history: recovery.history, digest })
 }
@@ -229,9 +231,9 @@ impl BackupLeaves {
     }
 }
 
-/// The last write of a store: the first leaves of the new history, the chain of rosters, and the
-/// base record. Also returns the digest of the state after the act.
-fn first_entries(
+/// Returns the batch that completes the store, and the digest of the state after the act. The batch has the first
+/// leaves of the new history, the chain of rosters, and the base record.
+fn final_batch(
     mut state: State,
     genesis: &GenesisV1,
     links: &[Receipt],
@@ -245,9 +247,9 @@ fn first_entries(
     let trust = base::trust_in(genesis, governance)?;
 
     let mut batch = WriteBatch::new();
-    let first = TrustedRoster::of_genesis(genesis)?;
-    // The backup may have links to rosters of lost leaves.
-    let links = chain::links_after(first, last_roster, links.to_vec());
+    let genesis_trust = TrustedRoster::of_genesis(genesis)?;
+    // Take links only up to the last kept roster. The backup may also have links whose leaves are lost.
+    let links = chain::links_after(genesis_trust, last_roster, links.to_vec());
     for (epoch, link) in &links {
         chain::put_link(&mut batch, *epoch, link);
     }

@@ -6,8 +6,10 @@
 //!                     answers 1, 2, 3, in order ◀─────────────────────────┘
 //! ```
 //!
-//! A stream is used again only if all its answers were read. Otherwise a late answer could be taken
-//! for the answer to a later append.
+//! A *commit notice* is an append without entries. It only tells the follower how far the log is committed.
+//!
+//! openraft passes its appends to `network.rs` in sequences. A stream is used for the next sequence only if all its
+//! answers were read. Otherwise a late answer could be taken for the answer to a later append.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,21 +34,22 @@ use crate::shared::Shared;
 /// A follower gets no further append while this many bytes of entries are unanswered.
 pub const APPEND_BYTES_MAX: usize = 2 << 20;
 
-/// Most unanswered appends to one follower. Later entries then share an append.
+/// Most unanswered appends to one follower. At this limit, new entries wait, and then go together in one append.
 const UNANSWERED_MAX: usize = 8;
 
-/// How long a commit position waits for an entry that carries it.
+/// How long a commit notice is held back. If an append with entries follows in this time, that append carries the
+/// commit position, and the notice is not needed.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(1);
 
 /// Slowest allowed rate of a transfer. Each of four followers that share 5 Mbit/s gets about 1.5 times this rate.
 const BYTES_PER_SECOND_MIN: u64 = 100_000;
 
-/// Heartbeats that an append may take in addition to the time for its bytes.
+/// How long an append may take in addition to the time for its bytes, in heartbeat intervals.
 const ALLOWANCE_HEARTBEATS: u32 = 5;
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// How long this many bytes may take.
+/// Returns how long the transfer of this many bytes may take.
 pub(crate) fn time_for(bytes: usize) -> Duration {
     Duration::from_millis(bytes as u64 * 1_000 / BYTES_PER_SECOND_MIN)
 }
@@ -66,9 +69,12 @@ pub(crate) struct AppendPath<E: Engine> {
     /// Whether the peer's build lacks the stream, so that each append is a call of its own. After a
     /// failed call the leader tries the stream again, because the peer may have been upgraded.
     is_unary: bool,
-    /// The last entry that this leader had applied when it made the path. A restarted leader has no other commit
-    /// position at first. A follower may need one, to apply the roster that permits a membership in the log.
-    /// A later reading could come from the log of the next leader.
+    /// The last entry that this leader had applied when it created this path. Appends report at least this entry as
+    /// committed.
+    ///
+    /// A restarted leader knows no other commit position at first. But a follower may need a commit position, to apply
+    /// the roster that permits a membership in the log. The value is read only once, because later this node may have
+    /// applied entries of the next leader.
     applied: Option<LogId>,
     /// The last entry that the peer has acknowledged.
     acknowledged: Option<LogId>,
@@ -88,7 +94,8 @@ impl<E: Engine> AppendPath<E> {
         Self { shared, peer, traffic, is_unary: false, applied, acknowledged: None, idle: Mutex::new(None) }
     }
 
-    /// Sends `appends`, and yields the checked answers up to the first one that is not a full success.
+    /// Sends `appends`, and yields the checked answers. The stream ends after the first answer that is not a full
+    /// success.
     pub(crate) fn send<S: Stream<Item = Append> + Send + Unpin>(
         &mut self,
         appends: S,
@@ -106,6 +113,7 @@ impl<E: Engine> AppendPath<E> {
         Ok(stream::try_unfold(Some(pipeline), |pipeline| async move {
             let Some(mut pipeline) = pipeline else { return Ok(None) };
             let Some((result, last)) = pipeline.next_result().await? else {
+                // All appends are answered, so the next sequence can use this stream.
                 pipeline.path.idle = Mutex::new(Some(pipeline.stream));
                 return Ok(None);
             };
@@ -147,7 +155,7 @@ struct Pipeline<'a, E: Engine, S> {
     path: &'a mut AppendPath<E>,
     stream: AppendStream,
     appends: Fuse<S>,
-    /// An append without entries. It waits a moment, because the next append would replace it.
+    /// A commit notice that is held back for a moment, because the next append may make it unnecessary.
     notice: Option<Append>,
     unanswered: VecDeque<Sent>,
     /// When the wait for the next answer began.
@@ -155,16 +163,17 @@ struct Pipeline<'a, E: Engine, S> {
 }
 
 impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
-    /// Sends appends until an answer arrives. Returns it with the last entry of its append, or `None`
+    /// Sends appends until an answer arrives. Returns the answer with the last entry of its append, or `None`
     /// once all appends are answered.
     async fn next_result(&mut self) -> Result<Option<(AppendResult<TypeConfig>, Option<LogId>)>, Status> {
         while !self.appends.is_done() || !self.unanswered.is_empty() {
             let bytes = self.unanswered.iter().map(|sent| sent.bytes).sum();
             let has_room = bytes < APPEND_BYTES_MAX && self.unanswered.len() < UNANSWERED_MAX;
             let time_left = self.answer_timeout(bytes).saturating_sub(self.waits_since.elapsed());
-            // A peer signs only what it has applied. So a notice leaves at once if a receipt waits.
+            // If a receipt waits for a signed head, send the notice at once. A peer signs only what it has applied, and
+            // it applies only what it knows to be committed.
             let notice_due = world::timeout(COMMIT_NOTICE_DELAY, self.path.shared.cosigner.head_awaited());
-            let due = tokio::select! {
+            let to_send = tokio::select! {
                 biased;
                 answer = self.stream.answers.next() => return self.accept(answer).map(Some),
                 append = self.appends.next(), if has_room && !self.appends.is_done() => match append {
@@ -180,7 +189,7 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
                     return Err(Status::deadline_exceeded("the peer did not answer in time"));
                 }
             };
-            if let Some(append) = due {
+            if let Some(append) = to_send {
                 self.send(&append)?;
             }
         }
@@ -206,13 +215,13 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
             return Err(Status::unavailable("the peer has another address"));
         }
         if *traffic == Traffic::Heartbeats && shared.log_store.is_stalled(self.heartbeat()) {
-            // The others elect a leader whose disk works.
+            // Send no heartbeats while this leader's fsync hangs, so that the others elect a leader whose disk works.
             return Err(Status::unavailable("the disk of this leader does not answer"));
         }
         let entries: Vec<Vec<u8>> = append.entries.iter().map(entry::encode).collect();
         let sent = Sent::new(append, entries.iter().map(Vec::len).sum());
-        // The peers must remember only what is synced here. Otherwise a power loss would look like a
-        // restored disk.
+        // Record in the peer table only entries that this leader has synced. The peers remember that table, so
+        // otherwise a power loss would look like a restored disk.
         shared.memory.promise(&append.vote, sent.last().min(shared.log_store.durable().last).as_ref());
         let message = v1::AppendRequest {
             sender: shared.own_id,
@@ -226,11 +235,13 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
             self.waits_since = Monotonic::now();
         }
         self.unanswered.push_back(sent);
-        // If the stream has ended, its answers have the reason.
+        // Sending fails only if the stream has ended. Reading the next answer then reports the reason.
         let _ = self.stream.requests.unbounded_send(message);
         Ok(())
     }
 
+    /// Checks the answer to the oldest unanswered append. Returns the result for openraft, and the last entry of that
+    /// append.
     fn accept(
         &mut self,
         answer: Option<Result<v1::AppendResponse, Status>>,
@@ -238,7 +249,8 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
         let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))?;
         let answer = answer.inspect_err(|status| self.path.is_unary = status.code() == Code::Unimplemented)?;
         self.waits_since = Monotonic::now();
-        // The peer may have rejoined with a new disk meanwhile. Its answer is then not for the old log.
+        // The peer may have rejoined with a new disk meanwhile. Its answer must then not be counted for the log of its
+        // old disk.
         self.path.shared.check_known_disk(self.path.peer)?;
         self.path.shared.merge_rows(answer.rows)?;
         let checked = self.unanswered.pop_front().and_then(|sent| Some((sent.check(answer.result?)?, sent.last())));
@@ -246,7 +258,8 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
         let AppendPath { acknowledged, traffic, .. } = &mut *self.path;
         match result {
             Ok(matching) => *acknowledged = matching.max(*acknowledged),
-            // A heartbeat names only an acknowledged entry.
+            // A conflict at an acknowledged entry means that the peer has lost data. Heartbeats refer only to
+            // acknowledged entries, so this holds for each of their conflicts.
             Err(AppendError::Conflict { log_id, .. })
                 if Some(log_id) <= *acknowledged || *traffic == Traffic::Heartbeats =>
             {
@@ -276,7 +289,8 @@ impl Sent {
         self.entries.last().copied().or(self.previous)
     }
 
-    /// The answer for openraft. `None` if no correct peer could give it: openraft would panic.
+    /// Converts the peer's answer for openraft. Returns `None` if no correct peer could give that answer, because
+    /// openraft would panic on it.
     fn check(&self, answer: v1::append_response::Result) -> Option<AppendResult<TypeConfig>> {
         use v1::append_response::Result as Answer;
         match answer {

@@ -1,7 +1,8 @@
 //! openraft's outgoing calls to the peers.
 //!
-//! A node without a leader campaigns only after a majority has granted its pre-vote. The node does not
-//! ask while it has no vote, hands over, or ignores its leader because of a complaint.
+//! A node without a leader first asks its peers whether they would vote for it (the *pre-vote*). It campaigns only if a
+//! majority says yes. The node does not even ask while it has no vote itself, while it hands the lead over, or while it
+//! ignores its leader because of a complaint.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError};
@@ -33,7 +34,7 @@ use crate::shared::Shared;
 
 pub use crate::rpc::append_stream::APPEND_BYTES_MAX;
 
-/// What a snapshot may take in addition to the time for its bytes.
+/// How long the transfer of a snapshot may take in addition to the time for its bytes.
 const SNAPSHOT_ALLOWANCE: Duration = Duration::from_secs(20);
 
 type CallResult<T> = Result<T, RPCError<TypeConfig>>;
@@ -103,6 +104,8 @@ impl<E: Engine> PeerNetwork<E> {
         Ok(shared.links.call(*target, shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
     }
 
+    /// Tells the peer that this leader gives the lead to a successor. If the successor runs an older build without
+    /// `HandOver`, it gets `TakeOver` instead, and campaigns after the lease.
     async fn hand_over(&self, rpc: &TransferLeaderRequest<TypeConfig>) -> Result<(), Status> {
         let Self { shared, target, .. } = self;
         let sender = shared.own_id;
@@ -114,7 +117,7 @@ impl<E: Engine> PeerNetwork<E> {
         let mut client = shared.links.control(*target)?;
         match shared.links.call(*target, shared.lease(), message, |request| client.hand_over(request)).await {
             Err(status) if status.code() == Code::Unimplemented && successor == *target => {
-                // The last appends must arrive first. A later one would cancel the older build's campaign.
+                // Let the last appends arrive first. An append after `TakeOver` would cancel the successor's campaign.
                 world::sleep(Duration::from_millis(shared.timing.heartbeat_ms / 2)).await;
                 let message = v1::TakeOverRequest { sender };
                 shared.links.call(*target, shared.lease(), message, |request| client.take_over(request)).await.map(drop)
@@ -150,7 +153,8 @@ impl<E: Engine> NetVote<TypeConfig> for PeerNetwork<E> {
             && shared.complaints.may_campaign()
             && !shared.is_handing_over()
             && (Bug::CampaignsUnasked.planted() || is_yes(self.ask_for_pre_vote(rpc.last_log_id.as_ref()).await));
-        // The answer names no vote, and the lowest one changes nothing on this node.
+        // openraft needs a vote in the response, but the peer's answer has none. So pass the lowest possible vote,
+        // which changes nothing on this node.
         Ok(VoteResponse::new(Vote::new(0, NO_CANDIDATE), None, granted))
     }
 }
@@ -200,13 +204,14 @@ impl<E: Engine> NetSnapshot<TypeConfig> for PeerNetwork<E> {
 }
 
 impl<E: Engine> NetBackoff<TypeConfig> for PeerNetwork<E> {
-    /// The pauses are part of openraft's configuration.
+    /// Returns `None`, so that openraft uses the pauses of its configuration (`log/config.rs`).
     fn backoff(&self) -> Option<Backoff> {
         None
     }
 }
 
-/// An older build does not know the pre-vote. It must not prevent an election during an upgrade.
+/// Whether the peer has granted the pre-vote. An older build that does not know the call counts as a yes, so that it
+/// cannot prevent an election during an upgrade.
 fn is_yes(answer: Result<bool, Status>) -> bool {
     answer.unwrap_or_else(|status| status.code() == Code::Unimplemented)
 }

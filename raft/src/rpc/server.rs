@@ -1,11 +1,13 @@
 //! The peer service: this node's answers to every call of `peer.proto`.
 //!
-//! Each method first checks the sender, and then the conditions that openraft would only assert.
+//! Each method first checks the sender. Then it checks the conditions that openraft only asserts, so that a faulty peer
+//! cannot make openraft panic.
+//!
 //! `Hello` asks what this node remembers of another node's disk. It is answered even before Raft
 //! runs here. Most other calls need Raft.
 //!
-//! A vote and an acknowledged entry are promises. They are recorded before they are sent, so that
-//! peers notice if this disk later forgets them.
+//! A vote and an acknowledged entry are *promises*. This node records them in its row of the peer table before it sends
+//! them. Many messages carry the *rows* of that table, so peers notice if this disk later forgets a promise.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -55,14 +57,14 @@ const LEAVES_BYTES_MAX: usize = 1 << 20;
 /// Time limit for journaling a `Rejoin`.
 const REJOIN_DEADLINE: Duration = Duration::from_secs(2);
 
-/// Most links in one answer.
+/// Most links (receipts of roster changes) in one answer.
 const LINKS_MAX: usize = 1_024;
 
 /// Answers peers.
 #[derive(Clone, Debug)]
 pub struct PeerService<E: Engine> {
     shared: Arc<Shared<E>>,
-    /// Ends the streams that peers keep open.
+    /// Resolves when the node begins to stop. That ends the streams that peers keep open.
     stopped: futures::future::Shared<BoxFuture<'static, ()>>,
 }
 
@@ -78,7 +80,7 @@ impl<E: Engine> PeerService<E> {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// An answer that names the history of this node's journal.
+    /// Wraps `message` in a response whose metadata states the history of this node's journal.
     fn answer<T>(&self, message: T) -> Response<T> {
         let mut answer = Response::new(message);
         self.shared.links.history.mark(answer.metadata_mut());
@@ -96,10 +98,11 @@ impl<E: Engine> PeerService<E> {
         self.shared.check_leader_identity(caller, sender)?;
         let vote = wire::vote_in(message.vote)?;
         self.check_leader(sender, &vote)?;
+        // Fail early if this node may not accept entries yet.
         self.shared.raft_for_leader()?;
         let prev_log_id = message.previous.map(wire::log_id_in);
         let entries = entries_in(&message.entries, prev_log_id, &vote)?;
-        // Take the rows before the append, so that its fsync makes them durable.
+        // Merge the leader's rows before the append, so that the append's fsync makes them durable.
         self.shared.merge_rows(message.rows)?;
         let leader_commit = message.committed.map(wire::log_id_in);
         let rpc = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
@@ -108,7 +111,8 @@ impl<E: Engine> PeerService<E> {
         Ok(v1::AppendResponse { result: Some(result), rows: wire::rows_out(&self.shared.memory.table()) })
     }
 
-    /// Passes the accepted entries to openraft, and records what it acknowledges.
+    /// Passes the entries to openraft, up to the first membership that the roster forbids. Records what openraft
+    /// acknowledges as a promise.
     async fn append_accepted(
         &self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
@@ -124,7 +128,8 @@ impl<E: Engine> PeerService<E> {
         let result = self.shared.raft()?.append_entries(rpc).await.map_err(consensus_stopped)?;
         match &result {
             Ok(acknowledged) => {
-                // openraft has waited for the fsync too, unless a faulty leader has named a wrong previous entry.
+                // Normally openraft has waited for the fsync already. This wait covers the case that a faulty leader
+                // has sent a wrong previous entry.
                 self.shared.log_store.synced(acknowledged.map_or(0, |it| it.index)).await.map_err(storage_failed)?;
                 self.shared.memory.promise(&vote, acknowledged.as_ref());
                 self.shared.has_followed.fetch_or(acknowledged.is_some(), Ordering::Relaxed);
@@ -138,10 +143,11 @@ impl<E: Engine> PeerService<E> {
         Ok(result)
     }
 
-    /// How many of the entries after `previous` may be accepted, before the first membership that
-    /// the roster forbids. Each membership is compared with the one before it in the log. It is not
-    /// compared with this node's latest one, because a new leader may send entries that this node
-    /// already has.
+    /// Returns how many of `entries` come before the first membership that the roster forbids. `previous` is the entry
+    /// before `entries`.
+    ///
+    /// Each membership is compared with the membership before it in the log. It is not compared with this node's latest
+    /// membership, because a new leader may send entries that this node already has.
     fn accepted_count(&self, previous: Option<&LogId>, entries: &[Entry]) -> Result<usize, Status> {
         let is_membership = |entry: &Entry| matches!(entry.payload, EntryPayload::Membership(_));
         if !entries.iter().any(is_membership) {
@@ -152,6 +158,7 @@ impl<E: Engine> PeerService<E> {
         if !entries.iter().any(is_new_membership) {
             return Ok(entries.len());
         }
+        // The log may have a later membership than the applied one, up to `previous`. Then compare with that one.
         let first_unapplied = applied.map_or(0, |index| index + 1);
         let unapplied = first_unapplied..previous.map_or(0, |previous| previous.index + 1);
         let log_store = &self.shared.log_store;
@@ -162,8 +169,8 @@ impl<E: Engine> PeerService<E> {
         Ok(seats.accepted_count(&before, applied, entries))
     }
 
-    /// Checks that the vote is committed and belongs to the sender, and that its term has no other
-    /// leader.
+    /// Checks that the vote is committed and belongs to the sender, and that its term has no other leader. Also refuses
+    /// a leader that this node ignores because of a complaint.
     fn check_leader(&self, sender: u64, vote: &Vote) -> Result<(), Status> {
         if !vote.committed || vote.leader_id.voted_for != sender {
             return Err(Status::permission_denied("the vote is not the sender's"));
@@ -181,22 +188,25 @@ impl<E: Engine> PeerService<E> {
         Ok(())
     }
 
-    /// Checks that this node may vote, and that the sender may get its vote.
-    fn check_candidate(&self, sender: u64) -> Result<(), Status> {
-        if !self.shared.accepts_candidate(sender) {
+    /// Checks that this node may vote, and that it may give its vote to `candidate`.
+    fn check_candidate(&self, candidate: u64) -> Result<(), Status> {
+        if !self.shared.accepts_candidate(candidate) {
             return Err(Status::permission_denied("the sender is not a voter"));
         }
         if !self.shared.may_vote() {
             return Err(Status::failed_precondition("this node has no vote"));
         }
-        if !self.shared.complaints.accepts_candidate(sender) {
+        if !self.shared.complaints.accepts_candidate(candidate) {
             return Err(Status::unavailable("this node has a grievance against the sender"));
         }
         Ok(())
     }
 
-    /// openraft would elect a leader again during its lease. The leader could then escape each complaint
-    /// with a new term. A pre-vote makes no such exception.
+    /// Lets openraft answer a request for a vote. If the candidate is the current leader, it must pass a pre-vote
+    /// first.
+    ///
+    /// During a leader's lease, openraft refuses other candidates, but would vote for that leader again. The leader
+    /// could then escape each complaint with a new term. openraft's pre-vote makes no exception for the leader.
     async fn decide_vote(&self, sender: u64, rpc: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, Status> {
         let raft = self.shared.raft()?;
         if self.shared.check_own_leader(sender).is_ok() {
@@ -208,7 +218,8 @@ impl<E: Engine> PeerService<E> {
         raft.vote(rpc).await.map_err(consensus_stopped)
     }
 
-    /// The end of a candidate's log, as the candidate claims it. Only the planted bug raises it.
+    /// Returns the end of a candidate's log, as the candidate claims it. Only in a simulation with the planted bug
+    /// `ShortLogElected` can the result be higher.
     fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
         let applied = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
         claimed.map(wire::log_id_in).max(applied.map(|it| LogId::new_term_index(it.term, u64::MAX)))
@@ -262,6 +273,7 @@ impl<E: Engine> Peer for PeerService<E> {
     ) -> Result<Response<Self::AppendsStream>, Status> {
         self.shared.links.check_call(request.metadata())?;
         let caller = transport::caller(&request)?;
+        // The stream outlives this method. It holds the permit, so that it still counts towards the caller's limit.
         let permit = transport::call_permit(&request);
         let appends = request.into_inner().take_until(self.stopped.clone());
         let answers = futures::stream::try_unfold((self.clone(), caller, appends, permit), |mut call| async move {
@@ -303,7 +315,7 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn pre_vote(&self, request: Request<v1::PreVoteRequest>) -> Result<Response<v1::PreVoteResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.check_candidate(sender)?;
-        // The question names no term: only the lease and the log decide.
+        // The request has no term, so pass the highest possible one. Then only the lease and the log decide.
         let rpc =
             VoteRequest::new(Vote::new(u64::MAX, sender), self.log_end_of_candidate(request.get_ref().last_log_id));
         let granted = self.shared.raft()?.pre_vote(rpc).await.map_err(consensus_stopped)?.vote_granted;
@@ -313,6 +325,7 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn fitness(&self, request: Request<v1::FitnessRequest>) -> Result<Response<v1::FitnessResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
+        // Only a node that could be elected may become the successor.
         self.check_candidate(self.shared.own_id)?;
         let is_fit = self.shared.is_fit().await;
         Ok(self.answer(v1::FitnessResponse { is_fit }))
@@ -330,6 +343,8 @@ impl<E: Engine> Peer for PeerService<E> {
         Ok(self.answer(v1::HandOverResponse {}))
     }
 
+    /// Campaigns after the lease, because the leader has chosen this node as its successor. A leader calls this if its
+    /// build or this node's build lacks `HandOver`.
     async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;
@@ -357,6 +372,7 @@ impl<E: Engine> Peer for PeerService<E> {
         let meta = snapshot::meta_in(&header)?;
         check_term(meta.last_log_id, &vote)?;
         let bytes = self.receive_snapshot(&mut parts, header.length).await?;
+        // An older snapshot needs no check, because the state machine ignores it.
         if meta.last_log_id > self.shared.machine.applied_position().log_id() {
             self.shared
                 .machine
@@ -373,8 +389,7 @@ impl<E: Engine> Peer for PeerService<E> {
     async fn hello(&self, request: Request<v1::HelloRequest>) -> Result<Response<v1::HelloResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         if !self.shared.machine.roster_covers_disk() {
-            // This node has also forgotten what it knew of other disks, so its answer proves
-            // nothing.
+            // This node has lost its data, and with it what it knew of other disks. So its answer would prove nothing.
             return Err(Status::failed_precondition("this node has lost its disk"));
         }
         let (organism_epoch, roster_epoch) = self.shared.epochs();
@@ -425,21 +440,22 @@ impl<E: Engine> Peer for PeerService<E> {
         if heads.iter().any(|head| head.node != sender) {
             return Err(Status::permission_denied("a head is not the sender's"));
         }
-        let from = heads.first().map_or(u64::MAX, |head| head.size);
-        let last = heads.last().map_or(0, |head| head.size);
+        let first_size = heads.first().map_or(u64::MAX, |head| head.size);
+        let last_size = heads.last().map_or(0, |head| head.size);
         self.shared.cosigner.receive(heads);
         if message.awaited {
-            exchange::sign_awaited(&self.shared, last).await;
+            exchange::sign_awaited(&self.shared, last_size).await;
         }
         exchange::witnessed_in(&self.shared, &message.witnessed);
-        let heads = self.shared.cosigner.recent(from).iter().map(wire::head_out).collect();
+        let heads = self.shared.cosigner.recent(first_size).iter().map(wire::head_out).collect();
         Ok(self.answer(v1::HeadsResponse { heads, witnessed: exchange::witnessed_out(&self.shared) }))
     }
 
     async fn leaves(&self, request: Request<v1::LeavesRequest>) -> Result<Response<v1::LeavesResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
         let message = request.get_ref();
-        // Leaves of a gap are not proven yet, so they are not sent.
+        // After a snapshot, this node may still be fetching a gap of leaves. They are not proven yet, so they are not
+        // sent.
         let to = match self.shared.machine.gap() {
             Some(gap) if message.from < gap.to => gap.from.min(message.to),
             _ => message.to.min(self.shared.machine.applied_position().size),
@@ -464,7 +480,8 @@ impl<E: Engine> Peer for PeerService<E> {
         let message = request.into_inner();
         self.shared.receive_grievance(sender, &message.grievance)?;
         if message.evidence.len() <= COMMAND_BYTES_MAX {
-            // If there is no room, the peer sends the evidence again.
+            // The evidence is the command that the leader has left out. Queue it like a forwarded command. If the queue
+            // has no room, the peer sends the evidence again.
             self.shared.forwarded.push(message.evidence);
         }
         Ok(self.answer(v1::GrieveResponse {}))
@@ -475,8 +492,8 @@ impl<E: Engine> Peer for PeerService<E> {
         request: Request<v1::ReadPointRequest>,
     ) -> Result<Response<v1::ReadPointResponse>, Status> {
         self.shared.sender(&request, request.get_ref().sender)?;
-        // This node does not count before its peers have let it start, nor after it has rejoined.
-        // It may have forgotten entries.
+        // A node that may have forgotten entries must not confirm a read point. So refuse until the peers have
+        // confirmed this disk, and after a rejoin until the node is a voter again.
         self.shared.raft()?;
         if !self.shared.machine.counts() || !self.shared.is_disk_confirmed() {
             return Err(Status::failed_precondition("this node does not count"));
@@ -491,8 +508,10 @@ impl<E: Engine> Peer for PeerService<E> {
 }
 
 impl<E: Engine> Shared<E> {
-    /// openraft, for messages of a leader. A node with a new disk accepts none until its `Rejoin`
-    /// is journaled, because the leader still remembers the log of the lost disk.
+    /// Returns openraft, if this node may accept entries and snapshots from a leader.
+    ///
+    /// A node with a new disk may not until its `Rejoin` is journaled, because the leader still remembers the log of
+    /// the lost disk. A node whose empty disk is not confirmed yet may not either.
     fn raft_for_leader(&self) -> Result<&Raft<E>, Status> {
         if self.rejoined.since() == DiskCoveredSince::Unknown {
             return Err(Status::unavailable("the `Rejoin` of this node is not journaled yet"));
@@ -509,10 +528,11 @@ impl<E: Engine> Shared<E> {
         if leader == Some(sender) { Ok(()) } else { Err(Status::failed_precondition("the sender does not lead")) }
     }
 
-    /// Whether this node may vote: it is a member, the roster refers to its current disk, and the disk has not lost a vote.
+    /// Whether this node may vote. It must be a member, the roster must refer to its current disk, and that disk must
+    /// need no further confirmation by the peers.
     ///
-    /// A learner answers too, because it may have missed its promotion. But a leader must have reached it since its start:
-    /// otherwise its disk could be an old copy from before a promotion.
+    /// A learner answers candidates too, because it may have missed its own promotion. But a leader must have reached
+    /// the learner since its start. Otherwise its disk could be an old copy from before a promotion.
     pub(crate) fn may_vote(&self) -> bool {
         let is_in_roster = self.known_roster().node(NodeId(self.own_id)).is_some();
         let is_member =
@@ -552,8 +572,8 @@ impl<E: Engine> Shared<E> {
         match committed.outcome.reply {
             Ok(_) => {
                 // Record the new disk before the sender gets its answer. Until then the sender
-                // accepts no entry. So this leader never takes an answer of the new disk for one of
-                // the old.
+                // accepts no entry. So this leader never mistakes an answer from the new disk for an answer from the
+                // old disk.
                 self.rejoined_nodes.add(sender);
                 Ok(committed.entry.index)
             }
@@ -561,8 +581,11 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// A signed reading of this node's clock. `None` if this node does not count or cannot sign, or if the request
-    /// names another roster or an earlier tick.
+    /// Returns a signed reading of this node's clock, for the tick after `previous_tick`. A tick is the command that
+    /// moves the journal's clock.
+    ///
+    /// Returns `None` if this node does not count as a voter or cannot sign, if it has another roster, or if it has
+    /// already applied a later tick.
     pub(crate) async fn clock_reading(&self, roster_epoch: RosterEpoch, previous_tick: TickNumber) -> Option<Envelope> {
         if !self.machine.counts() {
             return None;
@@ -585,8 +608,8 @@ impl<E: Engine> Shared<E> {
     }
 }
 
-/// Decodes entries and checks what openraft asserts: they are consecutive, and none is above the
-/// leader's term.
+/// Decodes entries and checks what openraft asserts: they are consecutive, and no entry has a later term than the
+/// leader.
 fn entries_in(encoded: &[Vec<u8>], previous: Option<LogId>, vote: &Vote) -> Result<Vec<Entry>, Status> {
     let mut entries = Vec::with_capacity(encoded.len());
     let mut last = previous;

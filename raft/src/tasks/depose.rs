@@ -1,10 +1,12 @@
 //! Watches the leader, and deposes it if it keeps a RED or a clock tick out of the journal. A RED
 //! is a signed order to stop, and it takes effect in the journal when an entry latches it.
 //!
-//! [`crate::leader::grievance`] decides what to do, and this file does it: offers the leader the missing
-//! commands, stops answering it, sends a complaint to the peers, and campaigns. Records and metrics
-//! call a complaint a grievance. The caller says which REDs this node holds. A tick moves state
-//! time, the journal's clock. This file checks by itself whether state time moves.
+//! [`crate::leader::grievance`] decides what to do, and this file does it. The node first *offers* (sends) the leader
+//! the missing commands. If they stay missing, it stops answering the leader, and sends a complaint to the peers. If a
+//! majority complains, it campaigns. Records and metrics call a complaint a grievance.
+//!
+//! The caller says which REDs this node holds. A tick moves state time, the journal's clock. This file checks by itself
+//! whether state time moves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,7 +72,7 @@ struct LeaderMonitor<E: Engine, H> {
     shared: Arc<Shared<E>>,
     raft: Raft<E>,
     unlatched: H,
-    /// Whether state time moves.
+    /// Tells whether state time moves.
     state_time_monitor: StateTimeMonitor,
     /// The command that latches the held REDs.
     latch_command: Option<Vec<u8>>,
@@ -79,9 +81,12 @@ struct LeaderMonitor<E: Engine, H> {
 }
 
 impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
+    /// Observes the leader once, and carries out the effects that the rules return.
     async fn check(&mut self) {
         let mut missing_commands = self.missing_commands();
         let mut caught_up = false;
+        // A command may be missing only because this node lags. So catch up with a majority first, unless this node is
+        // ignoring its leader already.
         if !missing_commands.is_empty() && self.leader_term().is_some() && !self.shared.complaints.is_silent() {
             let reached = read_point::reach(&self.shared, READ_POINT_DEADLINE).await;
             caught_up = reached.is_ok();
@@ -153,7 +158,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
         let (reds, tick): (BTreeSet<_>, BTreeSet<_>) =
             causes.into_iter().partition(|it| matches!(it, GrievanceCause::RedKept(_)));
-        // REDs go first, because clock readings may wait for tokens.
+        // REDs go first, because a tick needs signed clock readings, and those may have to wait for hardware tokens.
         for (causes, is_tick) in [(reds, false), (tick, true)] {
             if causes.is_empty() {
                 continue;
@@ -174,7 +179,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
         }
     }
 
-    /// Sends the complaint to every peer, without waiting for answers.
+    /// Sends the complaint to every peer, without waiting for answers. Its *evidence* is the missing command.
     fn send_complaint(&self, leader_term: LeaderTerm, cause: GrievanceCause) {
         let evidence = match cause {
             GrievanceCause::RedKept(_) => &self.latch_command,
@@ -222,7 +227,8 @@ impl<E: Engine> Shared<E> {
         last.map_or((0, 0), |last| (last.leader_id.term, last.index))
     }
 
-    /// This node's signed complaint about a leader. `None` before the genesis is applied, or if its token fails.
+    /// This node's signed complaint about a leader. `None` before the genesis is applied, or if this node's hardware
+    /// token fails to sign.
     fn grievance(&self, leader_term: LeaderTerm, cause: GrievanceCause) -> Option<Envelope> {
         let scope = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;

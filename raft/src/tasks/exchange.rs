@@ -2,6 +2,10 @@
 //! once a majority has signed its head, and fetch the journal leaves that an installed snapshot
 //! skipped.
 //!
+//! Heads are normally sent in *groups*, several in one message. A head is *awaited* if a receipt cannot be made until a
+//! majority has signed it. Such a head is exchanged at once. The *chain of rosters* consists of *links*, which are the
+//! receipts of the roster's changes.
+//!
 //! Applying entries never waits for these tasks. Each of them runs until the process ends.
 
 use std::collections::BTreeMap;
@@ -40,11 +44,10 @@ const HEADS_REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 const LEAVES_DEADLINE: Duration = Duration::from_secs(10);
 const LEAVES_PER_FETCH: u64 = 4_096;
 
-/// Under load, heads are sent in groups with at least this time between two groups. Each message
-/// costs both nodes more than a whole command. A receipt that waits for a head does not wait for its
-/// group.
+/// Under load, heads are sent in groups with at least this time between two groups. The reason is that each message
+/// costs both nodes more than a whole command. An awaited head is sent without this delay.
 const HEADS_GROUP_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a peer may wait until it has signed an awaited head.
+/// How long this node delays its answer to a peer, in order to sign an awaited head first.
 const AWAITED_HEAD_TIMEOUT: Duration = Duration::from_millis(100);
 /// Pause before an awaited head is requested again. It doubles up to the group interval while no
 /// head gets a majority, because that may last for hours.
@@ -54,6 +57,7 @@ const AWAITED_HEAD_PAUSE: Duration = Duration::from_millis(10);
 struct AwaitedPause {
     /// Size of the highest head with a majority at the last message.
     cosigned: u64,
+    /// The length of the next pause.
     next: Duration,
 }
 
@@ -64,8 +68,10 @@ impl AwaitedPause {
 
     /// How long to wait before the next message. `requested` is the size of the head that the last
     /// message asked for, if it asked for one. `cosigned` is the size of the highest head with a
-    /// majority now. Only a head that is requested again waits. A receipt that was requested during
-    /// the last message leads to the next message at once.
+    /// majority now.
+    ///
+    /// There is a pause only if the requested head still has no majority, and so must be requested again. If a receipt
+    /// has begun to wait only during the last message, the next message leaves at once.
     fn after(&mut self, requested: Option<u64>, cosigned: u64) -> Duration {
         if cosigned != self.cosigned {
             *self = AwaitedPause { cosigned, ..AwaitedPause::new() };
@@ -90,15 +96,15 @@ pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Sess
     let mut awaited_pause = AwaitedPause::new();
     let mut acknowledged_size = 0;
     while shared.links.is_current(session) {
-        let latest = *signed.borrow_and_update();
+        let signed_size = *signed.borrow_and_update();
         own_witnessed.borrow_and_update();
         let demanded_size = *demand.borrow_and_update();
-        let sent = Monotonic::now();
+        let sent_at = Monotonic::now();
         let requested = (demanded_size > *cosigned.borrow()).then_some(demanded_size);
-        if latest > 0 {
+        if signed_size > 0 {
             let from = acknowledged_size + 1;
             match send_heads(&shared, peer, from, requested.is_some()).await {
-                Ok(()) => acknowledged_size = latest,
+                Ok(()) => acknowledged_size = signed_size,
                 Err(status) => {
                     tracing::debug!(peer, %status, "the peer did not accept the heads");
                     world::sleep(RETRY_PAUSE).await;
@@ -113,23 +119,24 @@ pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Sess
             }
             continue;
         }
-        let group = HEADS_GROUP_INTERVAL.saturating_sub(sent.elapsed());
-        let news = async {
+        let until_next_group = HEADS_GROUP_INTERVAL.saturating_sub(sent_at.elapsed());
+        let reason_to_send = async {
             tokio::select! {
                 biased;
                 changed = demand.changed() => changed,
                 changed = own_witnessed.changed() => changed,
-                changed = next_group(&mut signed, group) => changed,
+                changed = next_group(&mut signed, until_next_group) => changed,
             }
         };
-        let waited = world::timeout(world::poll_pause(HEADS_REPEAT_INTERVAL), news).await;
+        let waited = world::timeout(world::poll_pause(HEADS_REPEAT_INTERVAL), reason_to_send).await;
         if matches!(waited, Ok(Err(_))) {
+            // The channel has closed, so the cosigner is gone.
             return;
         }
     }
 }
 
-/// Signs the heads that wait for this node's token.
+/// Signs the heads that wait for this node's hardware token.
 pub(crate) async fn sign_deferred_heads<E: Engine>(shared: Arc<Shared<E>>) {
     while shared.alarm.cause().is_none() {
         if let Err(fault) = shared.cosigner.sign_deferred().await {
@@ -138,7 +145,7 @@ pub(crate) async fn sign_deferred_heads<E: Engine>(shared: Arc<Shared<E>>) {
     }
 }
 
-/// Waits for a new head, and at least for `pause`.
+/// Waits for `pause`, and then until this node has signed a new head.
 async fn next_group(signed: &mut watch::Receiver<u64>, pause: Duration) -> Result<(), watch::error::RecvError> {
     world::sleep(pause).await;
     signed.changed().await
@@ -148,7 +155,7 @@ async fn next_group(signed: &mut watch::Receiver<u64>, pause: Duration) -> Resul
 pub(crate) async fn sign_awaited<E: Engine>(shared: &Shared<E>, size: u64) {
     let mut signed = shared.cosigner.watch_signed();
     let reached = signed.wait_for(|signed| *signed >= size);
-    // Without the head the peer asks again.
+    // After a timeout the answer lacks the head, and the peer asks again.
     let _ = world::timeout(AWAITED_HEAD_TIMEOUT, reached).await;
 }
 
@@ -156,7 +163,7 @@ pub(crate) async fn sign_awaited<E: Engine>(shared: &Shared<E>, size: u64) {
 /// is set, the peer answers after it has signed the newest of them.
 async fn send_heads<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, awaited: bool) -> Result<(), Status> {
     let mut heads = shared.cosigner.recent(from);
-    // The newest heads prove the most.
+    // If there are too many heads, keep the newest, because they cover the most leaves.
     heads.drain(..heads.len().saturating_sub(HEADS_MAX));
     let message = v1::HeadsRequest {
         sender: shared.own_id,
@@ -174,13 +181,13 @@ async fn send_heads<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, awaited
     Ok(())
 }
 
-/// The highest witnessed head, for a peer. Empty if there is none.
+/// Returns the highest head that witnesses have signed, as text for a peer. Empty if there is no such head.
 pub(crate) fn witnessed_out<E: Engine>(shared: &Shared<E>) -> String {
     let head = shared.cosigner.witnessed();
     head.map_or_else(String::new, |head| head.note.to_string())
 }
 
-/// Takes a peer's witnessed head. Known and invalid heads are ignored.
+/// Records a peer's witnessed head. Known and invalid heads are ignored.
 pub(crate) fn witnessed_in<E: Engine>(shared: &Shared<E>, text: &str) {
     if text.is_empty() || text == witnessed_out(shared) {
         return;
@@ -242,8 +249,8 @@ fn log_snapshot<E: Engine>(shared: &Shared<E>, elapsed: Duration) {
     tracing::info!(bytes, microseconds, "stored a snapshot");
 }
 
-/// Stores new links of the chain of rosters. If the nodes that must sign a link are gone, a peer
-/// may have stored the link earlier.
+/// Stores new links of the chain of rosters. If a change of the roster is still unproven, this asks the peers for their
+/// links. The nodes that must sign the link may be gone, but a peer may have stored it earlier.
 async fn store_chain<E: Engine>(shared: &Shared<E>) -> Result<(), StorageFault> {
     shared.machine.store_proven_links().await?;
     if !shared.cosigner.waits_for_steps() {
@@ -273,7 +280,7 @@ async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Rec
     parsed.collect::<Result<_, _>>().map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Fetches missing leaves below an installed snapshot.
+/// Fetches the *gap*: the leaves that this node has skipped by installing a snapshot.
 pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<Shared<E>>) {
     // Only an installed snapshot leaves a gap.
     let mut snapshots = shared.machine.watch_snapshot_size();
@@ -351,7 +358,8 @@ async fn fill_gap_from<E: Engine>(shared: &Shared<E>, peer: u64, gap: Gap) -> Re
     Ok(())
 }
 
-/// The root of the first `size` leaves. The stored snapshot proves it.
+/// Returns the root of the first `size` leaves, as the stored snapshot proves it. `None` if there is no valid snapshot
+/// of exactly that size.
 fn proven_root<E: Engine>(shared: &Shared<E>, size: u64) -> Result<Option<Digest>, StorageFault> {
     let Some((meta, bytes)) = snapshot::load(shared.log_store.engine())? else {
         return Ok(None);
@@ -373,7 +381,7 @@ async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u
     Ok(answer.leaves)
 }
 
-/// The frontier of this node's own leaves below `size`.
+/// Returns the *frontier* of this node's first `size` leaves: the subtree roots that suffice to append more leaves.
 fn frontier_at<E: Engine>(archive: &Archive<E>, size: u64) -> Result<Frontier, FillError> {
     let missing = || StorageFault::Corrupt {
         what: "journal".into(),
@@ -382,8 +390,10 @@ fn frontier_at<E: Engine>(archive: &Archive<E>, size: u64) -> Result<Frontier, F
     Ok(archive.frontier(size)?.ok_or_else(missing)?)
 }
 
-/// The batch that stores fetched leaves. The index names the last leaf of each key, so an older
-/// leaf never replaces a newer one.
+/// Returns the batch that stores fetched leaves, and appends them to `frontier`.
+///
+/// The index must point to the last leaf of each key. Fetched leaves are older than those after the snapshot, so they
+/// never overwrite a higher position.
 fn leaf_batch<E: Engine>(
     archive: &Archive<E>,
     frontier: &mut Frontier,

@@ -1,7 +1,7 @@
 //! Forwards REDs between nodes. A RED is a signed order to stop. A node that has received one and
 //! does not lead sends it to its peers. So it is enough if the sentinel reaches any one node.
 //!
-//! This module checks nothing and stores nothing for long. The receiver admits a forwarded command
+//! This module checks nothing and stores nothing for long. The receiver checks a forwarded command
 //! like any other. The sender repeats it until the RED is latched.
 
 use std::time::Duration;

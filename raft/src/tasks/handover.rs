@@ -1,10 +1,11 @@
-//! Gives the lead to another node.
+//! Gives the lead to another node: before a planned stop, after the leader has left the roster, or when the leader
+//! cannot do its work. The last case goes like this:
 //!
 //! ```text
 //!   the leader is not fit ─▶ a follower is fit ─▶ the leader is still not fit ─▶ that follower campaigns
 //! ```
 //!
-//! A node is *fit* if it could do a leader's work. The owner of the node says what that needs. If no
+//! A node is *fit* if it could do a leader's work. `redlatch-node` supplies the test for that. If no
 //! follower is fit, the leader stays. So an outage that every node sees causes no election.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +31,7 @@ const FITNESS_DEADLINE: Duration = Duration::from_secs(3);
 /// Time limit for the other nodes to elect a new leader, in leases.
 const HANDOVER_LEASES: u32 = 3;
 
-/// Hands over whenever this node leads and only another one is fit. Runs until openraft stops.
+/// Hands over whenever this node leads and is not fit, but a follower is. Runs until openraft stops.
 pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
     let leads = || raft.metrics().borrow_watched().state == ServerState::Leader;
     while raft.metrics().borrow_watched().running_state.is_ok() {
@@ -42,7 +43,7 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
         if !is_fit {
             continue;
         }
-        // An outage may have ended between the two probes.
+        // Probe this node again. An outage of all nodes may have ended between its first probe and the follower's.
         if !shared.is_fit().await && leads() {
             tracing::warn!(successor, "this leader cannot do its work: handing over");
             hand_over(shared, raft, successor).await;
@@ -50,7 +51,7 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
     }
 }
 
-/// Gives the lead to a voter before this node stops. The others need not wait until they miss it.
+/// Gives the lead to a voter before this node stops. So the other nodes need not wait for an election timeout.
 pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
     let handing_over = async {
         if let Some((successor, _)) = best_follower(shared, raft).await {
@@ -58,7 +59,7 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
             hand_over(shared, raft, successor).await;
         }
     };
-    // All nodes may be stopping, and then no successor wins.
+    // Limit the wait, because all nodes may be stopping, and then no successor wins.
     let _ = world::timeout(HANDOVER_LEASES * shared.lease(), handing_over).await;
 }
 
@@ -73,7 +74,7 @@ pub(crate) fn caught_up<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> impl I
     })
 }
 
-/// A voter that has caught up and answers, and whether it is fit. A fit one is preferred.
+/// Returns a voter that has caught up and answers, and whether that voter is fit. A fit voter is preferred.
 async fn best_follower<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Option<(u64, bool)> {
     let voters = shared.seats().voters;
     let mut calls = FuturesUnordered::new();
@@ -121,8 +122,10 @@ async fn hand_over<E: Engine>(shared: &Shared<E>, raft: &Raft<E>, successor: u64
     }
 }
 
-/// Keeps the node from writing and campaigning until it is dropped. A step of the membership is
-/// dropped when its term ends.
+/// Keeps the node from writing and campaigning until the guard is dropped.
+///
+/// A guard is needed because a handover can be cancelled. For example, the proposer runs `after_removal` as a step of
+/// the membership, and drops that future when the term ends.
 struct HandoverGuard<'a>(&'a AtomicBool);
 
 impl<'a> HandoverGuard<'a> {

@@ -1,6 +1,11 @@
 //! Checks this node's disk before Raft starts. The node asks every voter what it remembers of this
 //! disk (`Hello`), until a majority, this node included, has answered. If a peer remembers more
 //! than the disk holds, the disk has lost data. [`crate::peer::peers::judge_hello`] decides that.
+//!
+//! A node whose disk has lost data may *rejoin*, if its configuration allows that. It then starts from a *floor*: a
+//! vote and a boot number (*incarnation*) above all that the peers remember.
+//!
+//! This file also fetches the chain of rosters, when the node meets peers that its own roster does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,8 +29,8 @@ use crate::shared::Shared;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(800);
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// Pause between two requests for the chain of rosters. A removed node may keep calling for a long
-/// time.
+/// Pause between two requests for the chain of rosters. Each call of an unknown leader triggers a request, and a
+/// removed node may keep calling for a long time.
 const ROSTER_REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A peer remembers more of this node than its disk holds.
@@ -52,7 +57,8 @@ impl DiskCheck {
         DiskCheck { own_id, disk, may_rejoin, must_rejoin: rejoined.was_log_cut() || (may_rejoin && is_empty) }
     }
 
-    /// The result of [`check_own_disk`]. `None` while more voters have to answer.
+    /// Returns the result of [`check_own_disk`], or `None` while more voters have to answer. The result is `Ok(None)`
+    /// for an intact disk, and `Ok` with a floor if the node rejoins.
     fn judge(
         &self,
         answers: &BTreeMap<u64, PeerTable>,
@@ -73,14 +79,17 @@ impl DiskCheck {
     }
 }
 
-/// Asks until a majority has answered. Answers stay valid between rounds, because peers do not
-/// forget. Returns `None` if the disk has lost nothing.
+/// Asks the peers about this disk until a majority has answered. Answers stay valid between rounds, because peers do
+/// not forget. Returns `None` if the disk has lost nothing.
 ///
-/// If the configuration allows a return, a node whose disk has lost data may come back. The result
-/// is then a vote and an incarnation above everything that a majority of the other voters
-/// remembers. In this case an empty disk always counts as lost, even if no peer remembers it. So if
-/// most disks are lost, the organism stops and does not start anew. A disk whose damaged log was cut
-/// also counts as lost. The cut needed the same setting, so later boots do not need it again.
+/// With `may_rejoin`, a node whose disk has lost data may come back. The result is then a vote and an incarnation above
+/// everything that a majority of the other voters remembers.
+///
+/// With `may_rejoin`, an empty disk always counts as lost, even if no peer remembers it. So if most disks are lost, the
+/// organism stops and does not start anew.
+///
+/// A disk whose damaged log was cut also counts as lost. It rejoins even without `may_rejoin`, because the cut itself
+/// has already needed that setting.
 pub(crate) async fn check_own_disk<E: Engine>(
     shared: &Shared<E>,
     may_rejoin: bool,
@@ -96,8 +105,8 @@ pub(crate) async fn check_own_disk<E: Engine>(
             return outcome;
         }
         if !ask_remaining(shared, &mut answers).await {
-            // All nodes that this disk knows may have been removed. The chain of rosters leads to
-            // the current nodes.
+            // No further peer has answered. All nodes that this disk knows may have been removed, so follow the chain
+            // of rosters to the current nodes.
             fetch_rosters(shared).await;
             let (_, errors) = shared.links.follow(&shared.known_roster(), &BTreeSet::new());
             for error in errors {
@@ -109,9 +118,10 @@ pub(crate) async fn check_own_disk<E: Engine>(
     }
 }
 
-/// Checks a disk without a log against every other voter: the empty disk of a production node, or
-/// a restored one. A majority is not enough: if two of three disks were wiped, only the third node
-/// remembers. Until then this node neither votes nor accepts entries, and it cannot begin a journal.
+/// Asks until every other voter has confirmed a disk without a log: the empty disk of a production node, or a restored
+/// disk. A majority is not enough: if two of three disks were wiped, only the third node remembers.
+///
+/// Until all voters have answered, this node neither votes nor accepts entries, and it cannot begin a journal.
 pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
     let disk = shared.memory.disk();
     let mut answers = BTreeMap::new();
@@ -132,11 +142,11 @@ pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
     }
 }
 
-/// The floor above everything that the other voters remember. `None` until a majority of them has
-/// answered.
+/// Returns the floor above everything that the other voters remember. `None` until the other voters that have answered
+/// are a majority of all voters.
 fn floor_above_others(own_id: u64, answers: &BTreeMap<u64, PeerTable>, voters: &BTreeSet<u64>) -> Option<PromiseFloor> {
-    let others = |node: &&u64| **node != own_id && answers.contains_key(node);
-    let answered = voters.iter().filter(others).count();
+    let is_other_with_answer = |node: &&u64| **node != own_id && answers.contains_key(node);
+    let answered = voters.iter().filter(is_other_with_answer).count();
     (answered > voters.len() / 2).then(|| floor::floor(own_id, answers.values()))
 }
 

@@ -7,6 +7,10 @@
 //!     └── delete the leaves ◀── read back, and compare with the store's tree
 //! ```
 //!
+//! A *tile* is one file of the folder, with leaves or with hashes of the tree. A *bundle* is a tile of up to 256
+//! leaves. The folder's *checkpoint* is the signed head up to which its files are complete. The task works in *passes*:
+//! each pass checks the folder, writes new files, and then deletes old leaves from the store.
+//!
 //! | crash | what the next pass finds |
 //! |---|---|
 //! | between two files | the earlier checkpoint, whose files are all there; it writes only missing files |
@@ -39,13 +43,13 @@ pub use crate::archive::folder::ArchiveSettings;
 
 /// How often the folder is checked while there is nothing to move.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// Moved bundles that one check reads.
+/// How many of the moved bundles each pass reads back, to notice lost or damaged files.
 const BUNDLES_PER_CHECK: u64 = 16;
 /// Shortest pause between two passes.
 const PASS_PAUSE: Duration = Duration::from_secs(1);
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Files that are written without a pause. The Raft log may be on the same disk.
+/// How many files are written before a pause. The pauses leave time for the Raft log, which may be on the same disk.
 const FILES_PER_STEP: usize = 16;
 const STEP_PAUSE: Duration = Duration::from_millis(50);
 /// Leaves that are deleted from the store at once.
@@ -77,8 +81,8 @@ pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSett
     let mut next_bundle_to_check = 0;
     loop {
         let snapshot_size = *snapshots.borrow_and_update();
-        let due = snapshot_size.saturating_sub(settings.keep_leaves);
-        let passed = pass(&shared, &copier, (snapshot_size, due), &mut next_bundle_to_check).await;
+        let move_below = snapshot_size.saturating_sub(settings.keep_leaves);
+        let passed = pass(&shared, &copier, (snapshot_size, move_below), &mut next_bundle_to_check).await;
         let pause = match passed {
             Ok(()) => CHECK_INTERVAL,
             Err(_) => RETRY_PAUSE,
@@ -93,25 +97,28 @@ pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSett
     }
 }
 
-/// Checks the folder, brings it up to the stored snapshot, and moves the leaves below `due`.
+/// Checks the folder, brings it up to the stored snapshot, and moves the leaves below `move_below`.
 async fn pass<E: Engine>(
     shared: &Shared<E>,
     copier: &Arc<Copier<E>>,
-    (snapshot_size, due): (u64, u64),
+    (snapshot_size, move_below): (u64, u64),
     next_bundle_to_check: &mut u64,
 ) -> Result<(), OffloadError> {
     let applied = shared.machine.applied_position().size;
     let owner = shared.name.to_string();
-    let covered = step(copier, move |copier| copier.claim(&owner, applied)).await?;
+    let covered = run_blocking(copier, move |copier| copier.claim(&owner, applied)).await?;
     let first = *next_bundle_to_check;
-    *next_bundle_to_check = step(copier, move |copier| copier.check_some(first)).await?;
+    *next_bundle_to_check = run_blocking(copier, move |copier| copier.check_some(first)).await?;
+    // `covered` is the number of leaves that the folder's checkpoint covers.
     let Some(mut covered) = covered else {
+        // This node does not have all of those leaves yet, so it cannot compare them with its own.
         return Ok(());
     };
     if shared.machine.gap().is_some() || shared.cosigner.waits_for_steps() {
         // The files need every leaf, and the receipt of every change of the roster.
         return Ok(());
     }
+    // Write new files only once the snapshot is at least one bundle ahead of the folder.
     if covered + TILE_WIDTH <= snapshot_size
         && let Some(head) = newest_head(shared, snapshot_size..=applied)
     {
@@ -119,11 +126,12 @@ async fn pass<E: Engine>(
         copy(shared, copier, covered, head).await?;
         covered = size;
     }
-    let due = due.min(covered);
-    move_out(shared, copier, due - due % TILE_WIDTH).await
+    let move_below = move_below.min(covered);
+    move_out(shared, copier, move_below - move_below % TILE_WIDTH).await
 }
 
-/// The head of this journal that the files can get: one with witnesses, if its size is in `sizes`.
+/// Returns the head for the folder's next checkpoint. Its size must be in `sizes`, and it must match this node's tree.
+/// A head that witnesses have signed is preferred to a head that only nodes have signed.
 fn newest_head<E: Engine>(shared: &Shared<E>, sizes: std::ops::RangeInclusive<u64>) -> Option<CosignedHead> {
     let heads = [shared.cosigner.witnessed(), shared.cosigner.cosigned()];
     heads.into_iter().flatten().find(|head| {
@@ -132,7 +140,7 @@ fn newest_head<E: Engine>(shared: &Shared<E>, sizes: std::ops::RangeInclusive<u6
     })
 }
 
-/// Writes the files that a journal of `head.size` leaves has, and one of `before` leaves lacks.
+/// Writes the files that extend the folder from `before` leaves to `head.size` leaves, and then publishes `head`.
 async fn copy<E: Engine>(
     shared: &Shared<E>,
     copier: &Arc<Copier<E>>,
@@ -144,34 +152,35 @@ async fn copy<E: Engine>(
     for part in tiles.chunks(FILES_PER_STEP) {
         let part = part.to_vec();
         let store = move |copier: &Copier<E>| part.into_iter().try_for_each(|it| copier.store(it));
-        step(copier, store).await?;
+        run_blocking(copier, store).await?;
         world::sleep(STEP_PAUSE).await;
     }
     let mut links = chain::links(shared.log_store.engine())?;
     links.retain(|link| link.proof.index < head.size);
-    step(copier, move |copier| copier.publish(before, &head, &links)).await
+    run_blocking(copier, move |copier| copier.publish(before, &head, &links)).await
 }
 
-/// Deletes the leaves below `due` from the store, once the folder has them.
-async fn move_out<E: Engine>(shared: &Shared<E>, copier: &Arc<Copier<E>>, due: u64) -> Result<(), OffloadError> {
+/// Deletes the leaves below `move_below` from the store, once the folder has them.
+async fn move_out<E: Engine>(shared: &Shared<E>, copier: &Arc<Copier<E>>, move_below: u64) -> Result<(), OffloadError> {
     let mut moved = shared.archive.moved()?;
-    while moved < due {
-        let end = due.min(moved + LEAVES_PER_MOVE);
+    while moved < move_below {
+        let end = move_below.min(moved + LEAVES_PER_MOVE);
         for bundle in moved / TILE_WIDTH..end / TILE_WIDTH {
-            step(copier, move |copier| copier.secure(bundle)).await?;
+            run_blocking(copier, move |copier| copier.secure(bundle)).await?;
         }
         let deletion = archive::move_out(moved, end);
         let engine = shared.log_store.engine();
         engine.write(deletion, Durability::Synced).await?;
-        step(copier, move |copier| copier.reclaim(moved, end)).await?;
+        run_blocking(copier, move |copier| copier.reclaim(moved, end)).await?;
         tracing::info!(leaves = end, "the oldest leaves are in the archive folder");
         moved = end;
     }
     Ok(())
 }
 
-/// Runs a part of a pass that waits for the disk. A node that stops waits for one such part at most.
-async fn step<E: Engine, T: Send + 'static>(
+/// Runs one piece of disk work on a blocking thread. A pass is split into such pieces, so that a stopping node waits
+/// for one piece at most.
+async fn run_blocking<E: Engine, T: Send + 'static>(
     copier: &Arc<Copier<E>>,
     work: impl FnOnce(&Copier<E>) -> T + Send + 'static,
 ) -> T {
@@ -196,7 +205,7 @@ impl<E: Engine> Copier<E> {
         let checkpoint = self.folder.checkpoint()?;
         let moved = self.archive.moved()?;
         if checkpoint.is_none() && moved > 0 {
-            // Write nothing: this may be the empty folder below a volume that is not mounted.
+            // Write nothing: this may be the empty mount point of a volume that is not mounted.
             return Err(OffloadError::Gone { path: path(), moved });
         }
         self.folder.claim(owner)?;
@@ -206,8 +215,9 @@ impl<E: Engine> Copier<E> {
         let other_journal = || OffloadError::OtherJournal { path: path() };
         let head = Checkpoint::parse(checkpoint.text()).map_err(|_| other_journal())?;
         if head.size > applied {
-            // A restored node has every leaf that its history keeps. So the folder's further leaves are
-            // from the lost part of an earlier history.
+            // The folder is ahead of this node. Usually the node only has to catch up. But a restored node has every
+            // leaf that its history keeps. So if the folder is from an earlier history, its further leaves are lost
+            // ones.
             let is_earlier_history = head.origin.history < self.history;
             return if is_earlier_history { Err(other_journal()) } else { Ok(None) };
         }
@@ -229,7 +239,7 @@ impl<E: Engine> Copier<E> {
         Ok(end)
     }
 
-    /// Writes a file, unless the folder has it.
+    /// Writes the file of a tile, unless the folder already has it with the right content.
     fn store(&self, tile: Tile) -> Result<(), OffloadError> {
         if let Content::Hashes(row) = tile.content {
             let hashes = self.hashes(row, tile)?;
@@ -249,6 +259,8 @@ impl<E: Engine> Copier<E> {
         Ok(())
     }
 
+    /// Returns the hashes of a tile. Each `row` of tiles is `BUNDLE_LEVEL` levels of the tree above the previous row,
+    /// and row 0 has the hashes of the leaves.
     fn hashes(&self, row: u8, tile: Tile) -> Result<Vec<Digest>, OffloadError> {
         let level = row * BUNDLE_LEVEL;
         let hash = |index| -> Result<Digest, OffloadError> {
@@ -278,6 +290,7 @@ impl<E: Engine> Copier<E> {
         Ok(self.archive.check_bundle(index)?)
     }
 
+    /// Frees the disk space of the leaves `[from, to)`, which were deleted from the store.
     fn reclaim(&self, from: u64, to: u64) -> Result<(), OffloadError> {
         for (family, first, end) in archive::moved_rows(from, to) {
             self.archive.engine().reclaim(family, &first, &end)?;

@@ -3,7 +3,7 @@
 //! membership, one step at a time, until it equals the roster of the journal.
 //!
 //! State time is the journal's own clock. A tick is a command that moves it, with clock readings of
-//! a majority. Client commands wait until the last tick is fresh.
+//! a majority. If the last tick is too old, client commands wait for a new tick.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,10 +44,12 @@ const READING_PAUSE: Duration = Duration::from_millis(100);
 /// notifications.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A leader refuses writes while no majority answers it. This pause keeps their retries from a tight loop.
+/// Pause before a write is refused because no leader is known. That also happens on a leader that no majority answers.
+/// The pause keeps callers from retrying in a tight loop.
 const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
-/// Longest time after an entry in which client commands wait for their group.
+/// After an entry, client commands may wait for further commands, to share the next entry as a *group*. This is the
+/// longest such wait.
 const GROUP_TIMEOUT: Duration = Duration::from_millis(8);
 
 /// The commands of one entry.
@@ -83,7 +85,7 @@ enum WriteMode {
 /// The last tick that this leader has written in its term.
 enum LastTick {
     WrittenAt(world::Monotonic),
-    /// There is none, or the journal refused it.
+    /// This leader has written no tick yet, or its last tick has failed or was refused.
     None,
 }
 
@@ -139,7 +141,8 @@ impl<E: Engine> Proposer<E> {
                 self.write_batches();
             }
             let queues = Arc::clone(&self.queues);
-            // The metrics change several times for each entry, and only a step of the membership needs that.
+            // openraft's metrics change several times for each entry. Wake up for them only while the membership
+            // differs from the roster.
             let has_step = self.shared.step().is_some_and(|step| step != Step::Followed);
             tokio::select! {
                 biased;
@@ -169,15 +172,16 @@ impl<E: Engine> Proposer<E> {
             let leads = metrics.state == ServerState::Leader;
             (metrics.current_term, leads, metrics.current_leader)
         };
-        let applied = self.shared.machine.applied_position().entry.is_some_and(|entry| entry.term == term);
-        let led_term = (leads && applied).then_some(term);
+        let has_applied_term = self.shared.machine.applied_position().entry.is_some_and(|entry| entry.term == term);
+        let led_term = (leads && has_applied_term).then_some(term);
         if led_term != self.term {
             self.term = led_term;
             self.last_tick = LastTick::None;
             self.tick_collection = None;
             self.ready_tick = None;
             self.change = None;
-            // In a new term openraft remembers no log of a follower.
+            // Forget the rejoined nodes. In a new term openraft remembers no follower's log, so it cannot confuse their
+            // old and new disks.
             self.shared.rejoined_nodes.retain(|_| false);
         }
         if !leads {
@@ -187,9 +191,10 @@ impl<E: Engine> Proposer<E> {
         }
     }
 
-    /// Makes the next step of the membership, if one is due. No batch is written while the step
-    /// waits. So the whole log is applied before the step, and all nodes judge it by the same
-    /// roster.
+    /// Makes the next step of the membership, if one is due. Returns whether batches may be written now.
+    ///
+    /// A step waits until the running writes have ended, and no new batch is written meanwhile. So the whole log is
+    /// applied before the step, and all nodes judge the step by the same roster.
     fn follow_roster(&mut self) -> WriteMode {
         if self.term.is_none() {
             self.shared.publish_step(None);
@@ -207,14 +212,14 @@ impl<E: Engine> Proposer<E> {
             return WriteMode::Paused;
         }
         let mut change = change::make_step(Arc::clone(&self.shared), self.raft.clone(), step).boxed();
-        // One poll passes the change to openraft. Later writes come after it.
+        // Poll the step once now. That passes it to openraft, so it is in the log before any later batch.
         if (&mut change).now_or_never().is_none() {
             self.change = Some(change);
         }
         self.write_mode()
     }
 
-    /// During a handover nothing is written, because the next leader must have the whole log.
+    /// Returns `Paused` during a handover, because the next leader must have the whole log.
     fn write_mode(&self) -> WriteMode {
         if self.shared.is_handing_over() { WriteMode::Paused } else { WriteMode::Open }
     }
@@ -225,6 +230,7 @@ impl<E: Engine> Proposer<E> {
         while let Some(free) = self.queues.free_entry(self.writes.len()) {
             let bootstrapped = self.shared.machine.read(|state| state.authority.governance.is_some());
             if !bootstrapped {
+                // The genesis must be the journal's first command. Write it, and nothing else until it is applied.
                 if self.writes.is_empty() {
                     let genesis = RawCommand::Bootstrap(self.genesis.clone()).to_canonical();
                     let batch = PreparedBatch { commands: vec![genesis.into()], callers: vec![None], has_tick: false };
@@ -272,12 +278,13 @@ impl<E: Engine> Proposer<E> {
         self.queues.give_up_group();
     }
 
-    /// Takes the collected tick. `None` if no majority gave its clock reading.
+    /// Keeps the collected tick for the next batch. `tick` is `None` if no majority has given its clock reading.
     fn receive_tick(&mut self, tick: Option<Vec<u8>>) {
         self.tick_collection = None;
         match tick {
             Some(tick) => self.ready_tick = Some(tick),
-            // Without the clocks of a majority no client command can be judged. None was proposed.
+            // Without the clocks of a majority no client command can be judged. The waiting commands were never
+            // proposed, so their callers can safely retry.
             None => self.queues.refuse(&[Class::Client], ProposeError::Unavailable),
         }
     }
@@ -285,7 +292,8 @@ impl<E: Engine> Proposer<E> {
     fn start_write(&mut self, term: u64, batch: PreparedBatch) {
         let PreparedBatch { commands, callers, has_tick } = batch;
         if has_tick {
-            // Client commands may follow from now on, because entries keep their order.
+            // Count the tick as fresh before it is committed. Entries keep their order, so later client commands are
+            // applied after it.
             self.last_tick = LastTick::WrittenAt(world::Monotonic::now());
         }
         let (commands, admitted) = commands.into_iter().map(|it| (it.bytes, it.admitted)).unzip();
@@ -301,6 +309,8 @@ impl<E: Engine> Proposer<E> {
         self.writes.push(write.boxed());
     }
 
+    /// Answers the callers of a finished entry. If the entry's tick has failed, the next client commands need a new
+    /// tick.
     fn finish_write(&mut self, written: FinishedWrite) {
         let FinishedWrite { callers, has_tick, outcome } = written;
         if self.queues.begin_group() {
@@ -368,8 +378,10 @@ async fn collect_tick<E: Engine>(shared: Arc<Shared<E>>) -> Option<Vec<u8>> {
     None
 }
 
-/// A tick command with readings of a majority. If these readings disagree, the tick also gets all
-/// others that arrive. Otherwise one stopped clock could hold state time back.
+/// Returns a tick command with the clock readings of a majority. `None` if too few nodes answer.
+///
+/// If these readings disagree, the tick also gets all other readings that arrive. Without them, one stopped clock could
+/// hold state time back.
 pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Vec<u8>> {
     let seats = shared.seats();
     let (epoch, previous) = shared.machine.read(epoch_and_tick)?;
@@ -383,6 +395,7 @@ pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Ve
         .filter(|peer| seats.voters.contains(peer))
         .map(|peer| fetch_reading(shared, peer, epoch, previous))
         .collect();
+    // Only in simulations: a hostile leader stops at a bare majority, even if the readings disagree.
     let picks_readings = Hostile::HoldsTimeBack.applies_to(shared.own_id);
     while readings.len() < seats.majority() || !(clocks_agree(&readings) || picks_readings) {
         match calls.next().await {
@@ -424,8 +437,8 @@ async fn fetch_reading<E: Engine>(
     check_reading(shared, peer, previous, &envelope)
 }
 
-/// Checks a reading. An invalid one is left out, because it would make the journal refuse the whole
-/// tick.
+/// Checks that `peer` has signed the reading for this tick. An invalid reading must be left out, because it would make
+/// the journal refuse the whole tick.
 fn check_reading<E: Engine>(
     shared: &Shared<E>,
     peer: u64,

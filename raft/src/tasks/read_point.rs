@@ -2,9 +2,9 @@
 //! request. After this node has applied it, reads are linearizable. A majority confirms the
 //! position. The leader alone cannot, because it may have been deposed.
 //!
-//! Every committed entry is durable on a majority. So the highest last log id of any majority is at
-//! least as high. Once this node has applied that entry, its state is not stale. A deposed or
-//! isolated leader gets no majority and so no read point.
+//! This node asks a majority for the ends of their logs, and takes the highest. Every committed entry is durable on a
+//! majority, so no committed entry is above that end. Once this node has applied the log up to there, its state is not
+//! stale. A deposed or isolated leader gets no majority and so no read point.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -23,8 +23,8 @@ use crate::peer::wire;
 use crate::shared::Shared;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long only the peers that have confirmed the last read point are asked. They are a majority
-/// with this node, so the other calls are usually needless.
+/// The peers that have confirmed the last read point are *preferred*: they are asked first, and the other peers only
+/// after this time. Together with this node they are a majority, so the other calls are usually needless.
 const HEAD_START: Duration = Duration::from_millis(5);
 
 /// Proof that data read afterwards is at least as new as the request. Only
@@ -55,7 +55,7 @@ pub(crate) async fn reach<E: Engine>(shared: &Shared<E>, deadline: Duration) -> 
     let preferred = shared.read_point_peers.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let (reached, peers) = match confirm(shared, deadline, &preferred).await {
         Ok((point, peers)) => (Ok(point), peers),
-        // A peer may name an entry that never commits, so it must not stay preferred.
+        // After a failure, prefer no peer. A peer may keep reporting an entry that never commits.
         Err(error) => (Err(error), Vec::new()),
     };
     *shared.read_point_peers.lock().unwrap_or_else(PoisonError::into_inner) = peers;
@@ -71,10 +71,11 @@ async fn confirm<E: Engine>(
     let started = world::Monotonic::now();
     let log_end = world::timeout(deadline, majority_log_end(shared, preferred)).await;
     let (target, peers) = log_end.unwrap_or(Err(ReadPointError::NoMajority))?;
-    let left = deadline.saturating_sub(started.elapsed());
+    let time_left = deadline.saturating_sub(started.elapsed());
     let mut applied_positions = shared.machine.watch_applied_position();
     let applied =
-        world::timeout(left, applied_positions.wait_for(|applied_position| applied_position.log_id() >= target)).await;
+        world::timeout(time_left, applied_positions.wait_for(|applied_position| applied_position.log_id() >= target))
+            .await;
     match applied {
         // If the process was suspended, the answers may be older than the deadline allows.
         Ok(Ok(_)) if started.elapsed() > deadline => Err(ReadPointError::Behind),
@@ -83,8 +84,8 @@ async fn confirm<E: Engine>(
     }
 }
 
-/// The highest last log id among a majority of voters, this node included if it is a voter, and the
-/// peers of that majority.
+/// Returns the highest last log id among a majority of voters, and the peers in that majority. This node is part of the
+/// majority if it is a voter.
 async fn majority_log_end<E: Engine>(
     shared: &Shared<E>,
     preferred: &[u64],

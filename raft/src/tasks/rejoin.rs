@@ -1,5 +1,5 @@
 //! Brings back a node whose disk has lost data. The node may have forgotten a vote or an
-//! acknowledged entry, so it must not vote again until it has the journal again. `Rejoin` is the
+//! acknowledged entry, so it must not vote until it has received the journal again. `Rejoin` is the
 //! command that records its new disk in the journal.
 //!
 //! ```text
@@ -8,7 +8,9 @@
 //!                      ─▶ Rejoin is journaled ─▶ the node receives the log ─▶ Promote ─▶ it votes again
 //! ```
 //!
-//! A record on disk names the entry of the `Rejoin`. Rosters from earlier entries refer to the lost
+//! `hello.rs` finds the floor, and this file sends the `Rejoin`. The *incarnation* counts the boots of a disk.
+//!
+//! A record on disk holds the index of the `Rejoin`'s entry. Rosters from earlier entries refer to the lost
 //! disk, so they give this node no vote. An operator must ask for the return, and the journal
 //! decides about it.
 
@@ -58,9 +60,11 @@ pub(crate) async fn request_rejoin<E: Engine>(shared: std::sync::Arc<Shared<E>>)
     }
 }
 
+/// Asks one peer to journal the `Rejoin`, and returns the index of its entry. Only the leader can do that.
 async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
+    // The `Rejoin` must state the current epochs. This node's own state may be old or empty, so ask the peer for them.
     let hello = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
     let answer = links.call(peer, ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
     let answer = answer.await?;

@@ -1,11 +1,12 @@
-//! Faults of a store, and the fuse that makes the first fault final.
+//! Faults of a store, and the fuse that makes the first fault final. An engine *blows* its fuse at the first fault, and
+//! then refuses every call.
 
 use std::future::Future;
 use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// The damaged part in [`StorageFault::damaged_log`].
+/// The value of `what` in a [`StorageFault::damaged_log`].
 const WRITE_AHEAD_LOG: &str = "write-ahead log";
 
 /// Why the store cannot be used. Every fault ends the process, and nothing is retried.
@@ -80,7 +81,7 @@ pub enum StorageFault {
 }
 
 impl StorageFault {
-    /// A record of the write-ahead log is damaged, and all batches before it can be read.
+    /// Returns the fault for a damaged record of the write-ahead log, if all batches before that record can be read.
     pub fn damaged_log(detail: impl Into<String>) -> StorageFault {
         StorageFault::Corrupt { what: WRITE_AHEAD_LOG.into(), detail: detail.into() }
     }
@@ -111,8 +112,8 @@ impl From<StorageFault> for std::io::Error {
     }
 }
 
-/// Keeps the first fault and refuses every later call. Without it a second fsync could report
-/// success, although the kernel has dropped the data of the first one.
+/// Keeps the first fault and refuses every later call. Without the fuse, a second fsync could report
+/// success, although the kernel has dropped the data of a failed fsync.
 #[derive(Debug, Default)]
 pub struct Fuse {
     state: Mutex<FuseState>,

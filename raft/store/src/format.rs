@@ -27,8 +27,8 @@ impl FormatRecord {
     /// as long as no leaf has left the store.
     pub const CURRENT: FormatRecord = FormatRecord { format: FORMAT, reader_min: 1 };
 
-    /// The record of a store that only releases with the current format can read: leaves have left
-    /// it, or it was restored into a new history.
+    /// The record that keeps releases of older formats from opening the store. It is written once leaves are moved to
+    /// the archive folder, or when the store is restored into a new history.
     pub const CURRENT_ONLY: FormatRecord = FormatRecord { format: FORMAT, reader_min: FORMAT };
 
     /// The bytes that are stored under [`FORMAT_KEY`].

@@ -1,5 +1,6 @@
-//! A checksum for single records: eight bytes of SHA-256 before the value. RocksDB checks its own
-//! blocks and log records. This checksum also detects damage in memory, and values that are cut
+//! A checksum for single records: eight bytes of SHA-256 before the value. A *framed* value has this checksum.
+//!
+//! RocksDB checks its own blocks and log records. This checksum also detects damage in memory, and values that are cut
 //! short. It detects accidents, not forgeries.
 
 use redlatch_types::Digest;

@@ -21,7 +21,8 @@
 //! 4. The first failed write or sync is final. The engine does not retry it, and every later call
 //!    fails. The caller must end the process. The next process may open the store again.
 //! 5. `open` refuses a damaged write-ahead log. Only `open_cutting` drops the damaged record and all
-//!    later ones. No process opens the store afterwards without the caller's mark in it.
+//!    later ones. It then stores a *mark*, a batch of the caller that records the loss.
+//!    After a cut, no process can open the store without finding that mark.
 //!
 //! This crate does not know what is stored: `redlatch-raft` defines the layouts. It never
 //! repairs, resumes or falls back by itself.
@@ -52,17 +53,17 @@ pub use sim::{FailedWrite, Image, SimDisk, SimEngine, SyncDelay};
 /// several families and stays atomic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
-    /// Small single records: format, vote, purge point, incarnation, peer table, last applied.
+    /// Small single records, such as the format, Raft's vote, the number of boots, and the last applied entry.
     Meta,
     /// The Raft log, one entry per key (index, big-endian).
     Log,
     /// Journal events in canonical bytes, one per key (position, big-endian).
     Leaves,
-    /// Complete Merkle subtrees.
+    /// The nodes of the journal's Merkle tree: the hashes of its complete subtrees.
     Nodes,
     /// Archive index: from a number or id to the position of a leaf.
     Index,
-    /// Snapshots of the authority state.
+    /// Snapshots of the journal's state.
     Snapshot,
 }
 
@@ -139,7 +140,7 @@ pub trait Engine: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), StorageFault>> + Send + 'static;
 
     /// Gives the space of deleted rows of `[from, to)` back to the volume. Blocks until that is
-    /// done. Without this call, the engine does it at any later time.
+    /// done. Without this call, the engine frees the space at some later time.
     fn reclaim(&self, _family: Family, _from: &[u8], _to: &[u8]) -> Result<(), StorageFault> {
         Ok(())
     }

@@ -1,5 +1,4 @@
-//! The engine of a real node: RocksDB with one column family per [`Family`] and one write-ahead
-//! log.
+//! The engine of a real node: RocksDB with one column family per [`Family`] and one write-ahead log (WAL).
 //!
 //! ```text
 //!   write() ------------ WAL (page cache), memtables ------------> readers see the batch
@@ -13,9 +12,12 @@
 //!   <dir>/db/cut    exists from before a damaged log is cut until the caller's mark is durable
 //! ```
 //!
-//! The caller writes to the page cache, which takes microseconds. Only the thread waits for the
-//! disk. Writes go on during an fsync, and those that arrive meanwhile share the next one. This
-//! engine does not compress, and does not let RocksDB resume after a background error.
+//! The caller writes to the page cache, which takes microseconds. Only the disk thread waits for the disk. Writes go on
+//! during an fsync, and those that arrive meanwhile share the next fsync. This engine does not compress, and does not
+//! let RocksDB resume after a background error.
+//!
+//! In this file, *the log* is the write-ahead log. To *cut* it is to drop a damaged record and all later records.
+//! The *mark* is a batch that the caller wants stored after a cut, so that later processes know of the loss.
 
 use std::fmt;
 use std::fs::{self, File, TryLockError};
@@ -41,15 +43,15 @@ use super::{Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFaul
 /// The folder with RocksDB's files, in the data folder.
 pub const DB_FOLDER: &str = "db";
 
-/// While this file exists in [`DB_FOLDER`], the log counts as damaged. It moves with the store.
+/// While this file exists in [`DB_FOLDER`], the log counts as damaged. It is there so that it moves with that folder.
 const CUT_FILE: &str = "cut";
 
-/// A process that is killed during a write leaves half a record at the end. This recovery drops it,
-/// because it was never acknowledged. It refuses any other damage. `AbsoluteConsistency` would not
-/// open after a kill.
+/// The normal recovery mode. It drops half a record at the end of the log, and refuses any other damage. A process that
+/// is killed during a write leaves such a record, which was never acknowledged. With the stricter mode
+/// `AbsoluteConsistency`, the store would not open after a kill.
 const REFUSE_DAMAGE: DBRecoveryMode = DBRecoveryMode::TolerateCorruptedTailRecords;
 
-/// This recovery silently drops a damaged record and all later ones, acknowledged or not.
+/// This recovery mode silently drops a damaged record and all later ones, acknowledged or not.
 const CUT_AT_DAMAGE: DBRecoveryMode = DBRecoveryMode::PointInTime;
 
 /// Default size of the ballast file.
@@ -58,8 +60,7 @@ pub const BALLAST_BYTES: u64 = 64 << 20;
 /// How often an idle store checks for background errors.
 const BACKGROUND_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most bytes in the write-ahead log. Every open replays the log, so this limits how long an open
-/// takes.
+/// Most bytes in the write-ahead log. Every open replays the log, so this limits how long an open takes.
 const WAL_BYTES_MAX: u64 = 128 << 20;
 
 /// Most bytes in the memtables of all families together. RocksDB then flushes the oldest memtable.
@@ -109,7 +110,7 @@ impl StoreLock {
 
 struct OpenStore {
     store: Arc<Store>,
-    /// Callers that wait for the next fsync. `None` only while the store closes.
+    /// The queue of callers that wait for the next fsync. `None` in a read-only store, and while the store closes.
     waiting: Option<Sender<SyncReply>>,
     syncer: Option<JoinHandle<()>>,
     /// Released last, after RocksDB has closed.
@@ -155,6 +156,7 @@ impl RocksEngine {
 
     fn open_with(dir: &Path, options: RocksOptions, mark: Option<&WriteBatch>) -> Result<Self, StorageFault> {
         let lock = lock(dir)?;
+        // From here on, `mark` is set only if the log was cut.
         let (db, mark) = match open_undamaged(dir) {
             Err(fault) if fault.is_damaged_log() && mark.is_some() => (cut_log(dir)?, mark),
             opened => (opened?, None),
@@ -177,7 +179,7 @@ impl RocksEngine {
             let store = Arc::clone(&store);
             std::thread::Builder::new()
                 .name("redlatch-disk".into())
-                .spawn(move || store.sync_for(&queue))
+                .spawn(move || store.run_disk_thread(&queue))
                 .map_err(|error| io_fault("starting the disk thread", &error))?
         };
         Ok(Self {
@@ -189,7 +191,7 @@ impl RocksEngine {
     /// write. Reads a damaged log up to the damage: see [`RocksEngine::had_damaged_log`].
     ///
     /// # Errors
-    /// `Locked` if a process has opened the store. `Io` if there is none in `dir`. Also `Corrupt`
+    /// `Locked` if a process has opened the store. `Io` if there is no store in `dir`. Also `Corrupt`
     /// and the faults of the format record.
     pub fn open_read_only(dir: &Path) -> Result<Self, StorageFault> {
         let lock = match File::open(dir.join("lock")) {
@@ -198,9 +200,9 @@ impl RocksEngine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(io_fault("opening the data directory", &error)),
         };
-        let store = match Store::read(dir, REFUSE_DAMAGE) {
-            Err(StorageFault::Corrupt { .. }) => Store::read(dir, CUT_AT_DAMAGE)?,
-            read => read?,
+        let store = match Store::open_for_reading(dir, REFUSE_DAMAGE) {
+            Err(StorageFault::Corrupt { .. }) => Store::open_for_reading(dir, CUT_AT_DAMAGE)?,
+            opened => opened?,
         };
         Ok(Self { open: Arc::new(OpenStore { store: Arc::new(store), waiting: None, syncer: None, _lock: lock }) })
     }
@@ -258,10 +260,10 @@ impl Engine for RocksEngine {
         let synced = (written.is_ok() && durability == Durability::Synced).then(|| {
             let (reply, answer) = oneshot::channel();
             if let Some(waiting) = &self.open.waiting {
-                // If the thread has ended, the channel of the answer is dropped.
+                // If the thread has ended, this drops `reply`, and waiting for `answer` fails below.
                 let _ = waiting.send(reply);
             }
-            // The store must not close before the fsync.
+            // The future holds the store open until the fsync has ended.
             (answer, Arc::clone(&self.open))
         });
         async move {
@@ -306,7 +308,7 @@ impl Engine for RocksEngine {
 
 impl Store {
     /// Opens RocksDB without a change of its files, and checks the format.
-    fn read(dir: &Path, recovery: DBRecoveryMode) -> Result<Store, StorageFault> {
+    fn open_for_reading(dir: &Path, recovery: DBRecoveryMode) -> Result<Store, StorageFault> {
         let mut options = db_options(recovery);
         options.create_if_missing(false);
         options.create_missing_column_families(false);
@@ -334,12 +336,12 @@ impl Store {
             .map_err(|error| io_fault("cutting the damaged log", &error))
     }
 
-    /// The loop of the thread that syncs.
-    fn sync_for(&self, queue: &Receiver<SyncReply>) {
+    /// Answers the waiting callers, with one fsync for all of them. While idle, it checks for background errors.
+    fn run_disk_thread(&self, queue: &Receiver<SyncReply>) {
         loop {
             match queue.recv_timeout(BACKGROUND_CHECK_INTERVAL) {
                 Ok(first) => {
-                    // Each of them had written its batch before it began to wait.
+                    // Each caller has written its batch before it began to wait, so one fsync covers them all.
                     let waiting: Vec<SyncReply> = std::iter::once(first).chain(queue.try_iter()).collect();
                     let result = self.sync();
                     for reply in waiting {
@@ -415,7 +417,7 @@ impl Store {
     fn fail(&self, fault: StorageFault) -> StorageFault {
         if self.fuse.check().is_ok() && !self.is_read_only {
             if matches!(fault.first(), StorageFault::Full { .. }) {
-                // If this fails as well, only the file `stopped` is lost.
+                // If the removal fails, the only harm is that the file `stopped` may not fit.
                 let _ = fs::remove_file(self.dir.join("ballast"));
             }
             let _ = fs::write(self.dir.join("stopped"), format!("{}\n", fault.first()));
@@ -474,8 +476,7 @@ fn rows(found: impl Iterator<Item = RocksRow>) -> Result<Vec<Row>, StorageFault>
         .collect()
 }
 
-/// Locks the directory for this process. RocksDB has a lock of its own, but reports it only as
-/// text.
+/// Locks the directory for this process. RocksDB has a lock of its own, but reports a conflict only as an error text.
 fn lock(dir: &Path) -> Result<File, StorageFault> {
     let failed = |error: &io::Error| io_fault("opening the data directory", error);
     fs::create_dir_all(dir).map_err(|error| failed(&error))?;
@@ -507,15 +508,15 @@ fn open_undamaged(dir: &Path) -> Result<DB, StorageFault> {
         return Err(StorageFault::damaged_log("its cut was interrupted"));
     }
     open_db(dir, REFUSE_DAMAGE).map_err(|fault| match fault {
-        StorageFault::Corrupt { detail, .. } if Store::read(dir, CUT_AT_DAMAGE).is_ok() => {
+        StorageFault::Corrupt { detail, .. } if Store::open_for_reading(dir, CUT_AT_DAMAGE).is_ok() => {
             StorageFault::damaged_log(detail)
         }
         fault => fault,
     })
 }
 
-/// Opens RocksDB, which deletes the damaged log. [`CUT_FILE`] is durable before that, because
-/// afterwards nothing else shows the loss.
+/// Opens RocksDB in the mode that cuts the log, and RocksDB then deletes the damaged log file. [`CUT_FILE`] is made
+/// durable first, because afterwards nothing else would reveal the loss.
 fn cut_log(dir: &Path) -> Result<DB, StorageFault> {
     let folder = dir.join(DB_FOLDER);
     File::create(folder.join(CUT_FILE))
@@ -535,12 +536,12 @@ fn open_db(dir: &Path, recovery: DBRecoveryMode) -> Result<DB, StorageFault> {
         let found = if path.join("CURRENT").exists() { DB::list_cf(&options, &path)? } else { Vec::new() };
         DB::open_cf_descriptors(&options, &path, families(found))
     };
-    let first = match open() {
+    let first_fault = match open() {
         Ok(db) => return Ok(db),
         Err(error) => rocks_fault("opening", &error),
     };
     let ballast = dir.join("ballast");
-    match first {
+    match first_fault {
         StorageFault::Full { .. } if fs::remove_file(&ballast).is_ok() => {
             open().map_err(|error| rocks_fault("opening", &error))
         }
@@ -570,8 +571,8 @@ fn db_options(recovery: DBRecoveryMode) -> Options {
     options
 }
 
-/// The families of this release, and those that a later release may have added. The format record
-/// says whether this release may continue, and it can be read only after the open.
+/// Returns the families of this release, and those in `found` that a later release has added. RocksDB must open them
+/// all. Only then can the format record be read, which says whether this release may use the store.
 fn families(found: Vec<String>) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
     let own_names = Family::ALL.map(Family::name);
@@ -590,18 +591,18 @@ fn families(found: Vec<String>) -> Vec<ColumnFamilyDescriptor> {
 fn family_options(name: &str, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
-    // Indexes and filters grow with the journal, so they count towards the cache and can leave it.
+    // Indexes and filters grow with the journal, so they count towards the cache's limit and can be evicted.
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    // Each file has them in parts, and a read loads only the parts that it needs. The whole filter
-    // of a large file would not fit into a shard of the cache, so each read would load it again.
+    // Split each file's index and filter into parts, so that a read loads only the parts that it needs. The whole
+    // filter of a large file would not fit into a shard of the cache, so each read would load it again.
     blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     blocks.set_partition_filters(true);
     let mut options = Options::default();
     if name == Family::Nodes.name() || name == Family::Index.name() {
-        // Reads of single keys, which often do not exist.
+        // These families are read by single keys, which often do not exist. A Bloom filter answers such reads quickly.
         blocks.set_bloom_filter(10.0, false);
-        // New keys are spread over the whole family, so each compaction rewrites most of it.
+        // New keys are spread over the whole family, so each compaction rewrites most of it. Compact less often.
         options.set_level_zero_file_num_compaction_trigger(FILES_BEFORE_COMPACTION);
     }
     options.set_block_based_table_factory(&blocks);
@@ -639,14 +640,14 @@ fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
     })
 }
 
-/// Space that the files of a folder take, without those in its folders.
+/// Space that the files of a folder take, without those in its subfolders.
 fn bytes_in(folder: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder)? {
         match entry?.metadata() {
             // A block of `st_blocks` has 512 bytes on every file system.
             Ok(found) if found.is_file() => bytes += found.blocks() * 512,
-            // RocksDB deletes files at any time.
+            // A missing file is no error, because RocksDB deletes files at any time.
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
@@ -669,8 +670,8 @@ fn io_fault(during: &'static str, error: &io::Error) -> StorageFault {
     }
 }
 
-/// Converts an error of RocksDB. Its C interface returns a text that begins with the kind. Only the
-/// system's message shows that the disk is full. No locale is ever set.
+/// Converts an error of RocksDB. Its C interface returns a text that begins with the kind. A full disk can be
+/// recognized only by the system's message in that text. The message is always English, because no locale is ever set.
 fn rocks_fault(during: &'static str, error: &rocksdb::Error) -> StorageFault {
     let detail = error.as_ref().to_owned();
     match error.kind() {

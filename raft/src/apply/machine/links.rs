@@ -1,5 +1,8 @@
 //! Stores the chain of rosters. Each link of the chain is a receipt: it proves that a majority of
-//! one roster signed the change to the next roster.
+//! one roster signed the change to the next roster. Such a change is also called a *step*.
+//!
+//! Background tasks in `tasks/exchange.rs` call these methods. A node stores a link once enough nodes have signed it,
+//! or takes the link from a peer. Later it replaces the link by one that witnesses have signed too.
 
 use redlatch_types::chain::{TrustedRoster, replaces_parties};
 use redlatch_types::policy::RequiredSigners;
@@ -9,13 +12,13 @@ use super::{StateMachine, corrupt};
 use crate::engine::{Durability, Engine, StorageFault, WriteBatch};
 use crate::heads::chain;
 
-/// How far the chain of this history consists of links that witnesses have signed. Links of
-/// an earlier history get no more signatures.
+/// How far `witness_links` has got in the chain of this history, so that its next call can continue there.
+/// Links of an earlier history are left out, because they get no more signatures.
 #[derive(Debug)]
 pub(crate) struct WitnessProgress {
-    /// Number of such links.
+    /// Number of links at the start of the chain that need no more signatures.
     finished: usize,
-    /// The roster that they prove.
+    /// The roster that these links lead to.
     trust: TrustedRoster,
 }
 
@@ -41,8 +44,10 @@ impl<E: Engine> StateMachine<E> {
         self.inner.engine.write(batch, Durability::Synced).await
     }
 
-    /// Replaces links that only nodes have signed by links that witnesses have signed too. Readers
-    /// outside the cluster accept no others, except on the way to a replacement by the root.
+    /// Replaces links that only nodes have signed by links that witnesses have signed too.
+    ///
+    /// Readers outside the cluster accept only witnessed links. The exception is a link that is followed, later in the
+    /// chain, by an act of the root that replaces parties.
     pub(crate) async fn witness_links(&self, progress: &mut WitnessProgress) -> Result<(), StorageFault> {
         let links = self.links()?;
         let mut finished = progress.finished;
@@ -50,6 +55,7 @@ impl<E: Engine> StateMachine<E> {
         let mut batch = WriteBatch::new();
         for link in links.iter().skip(progress.finished) {
             trust = match chain::follow(&trust, link, RequiredSigners::Quorum) {
+                // Witnesses have already signed the stored link.
                 Some(next) => next,
                 None => {
                     if let Some((link, next)) = self.witnessed_link(link.proof.index, &trust)? {
@@ -58,8 +64,10 @@ impl<E: Engine> StateMachine<E> {
                     } else if links[finished + 1..].iter().any(replaces_parties)
                         && let Some(next) = chain::follow(&trust, link, RequiredSigners::Nodes)
                     {
+                        // The root replaces parties later, so the signatures of the nodes suffice.
                         next
                     } else {
+                        // Too few witnesses have signed yet. The next call continues with this link.
                         break;
                     }
                 }
@@ -95,8 +103,8 @@ impl<E: Engine> StateMachine<E> {
 
     /// The stored links of this history.
     fn links(&self) -> Result<Vec<Receipt>, StorageFault> {
-        let first = self.inner.first.roster().roster_epoch;
-        chain::links_from(&self.inner.engine, first)
+        let first_epoch = self.inner.first.roster().roster_epoch;
+        chain::links_from(&self.inner.engine, first_epoch)
     }
 
     /// Stores those links of a peer that continue this node's chain.
@@ -110,13 +118,14 @@ impl<E: Engine> StateMachine<E> {
                 corrupt(&self.inner.engine, "roster link", detail)
             })?;
         }
-        let last_own = own_links.last().map(|_| trust.roster().roster_epoch);
-        // This node creates the links after the applied roster when it applies their entries.
-        let applied = self.roster().roster_epoch;
-        let mut links = chain::links_after(trust, applied, links);
-        // A peer may repeat the first link of this history, without the witnesses of the own one.
-        links.retain(|(epoch, _)| Some(*epoch) > last_own);
-        let Some(last) = links.last().map(|(epoch, _)| *epoch) else {
+        let last_own_epoch = own_links.last().map(|_| trust.roster().roster_epoch);
+        // Take links only up to the applied roster. This node creates later links itself when it applies their entries.
+        let applied_epoch = self.roster().roster_epoch;
+        let mut links = chain::links_after(trust, applied_epoch, links);
+        // Do not overwrite a stored link. A peer may send the first link of this history again, and its copy may lack
+        // the witnesses' signatures.
+        links.retain(|(epoch, _)| Some(*epoch) > last_own_epoch);
+        let Some(last_new_epoch) = links.last().map(|(epoch, _)| *epoch) else {
             return Ok(());
         };
         let mut batch = WriteBatch::new();
@@ -124,7 +133,7 @@ impl<E: Engine> StateMachine<E> {
             chain::put_link(&mut batch, *epoch, link);
         }
         self.inner.engine.write(batch, Durability::Synced).await?;
-        self.inner.cosigner.forget_steps(last);
+        self.inner.cosigner.forget_steps(last_new_epoch);
         Ok(())
     }
 }

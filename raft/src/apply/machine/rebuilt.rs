@@ -22,15 +22,17 @@ const ENTRIES_PER_READ: u64 = 64;
 /// The state during the rebuild.
 pub(super) struct RebuiltState {
     pub(super) state: State,
-    /// The last entry that is applied again.
+    /// The last Raft entry that `state` includes, from the snapshot or from the log.
     pub(super) last: Option<LogId>,
     pub(super) membership: StoredMembership,
+    /// The latest tree head. The node signs it again after the rebuild.
     pub(super) head: Option<UnsignedHead>,
+    /// The latest state that can become a snapshot, once a majority has signed its head.
     pub(super) pending_snapshot: Option<PendingSnapshot>,
 }
 
 impl RebuiltState {
-    /// Loads the stored snapshot. Without one, the log begins with the first state of this history.
+    /// Returns the state of the stored snapshot or, if there is no snapshot, the first state of this history.
     pub(super) fn start<E: Engine>(
         engine: &E,
         cosigner: &Cosigner<E>,
@@ -77,22 +79,22 @@ impl RebuiltState {
         let archive = Archive::new(engine.clone());
         let mut reader = log_store.clone();
         let end = applied.log_id.index.saturating_add(1);
-        let mut next = self.last.map_or(0, |last| last.index + 1);
-        while next < end {
-            let range = next..end.min(next.saturating_add(ENTRIES_PER_READ));
+        let mut next_index = self.last.map_or(0, |last| last.index + 1);
+        while next_index < end {
+            let range = next_index..end.min(next_index.saturating_add(ENTRIES_PER_READ));
             let entries =
                 reader.try_get_log_entries(range).await.map_err(|error| corrupt(engine, "log", &error.to_string()))?;
             if entries.is_empty() {
                 return Err(corrupt(engine, "log", "an applied entry is missing"));
             }
             for entry in entries {
-                if entry.log_id.index != next {
+                if entry.log_id.index != next_index {
                     return Err(corrupt(engine, "log", "an applied entry is missing"));
                 }
                 self.replay_entry(&entry, &archive, engine)?;
                 #[cfg(madsim)]
-                engine.show_state(next, &self.state);
-                next += 1;
+                engine.show_state(next_index, &self.state);
+                next_index += 1;
             }
         }
         if self.last != Some(applied.log_id) {
@@ -102,6 +104,7 @@ impl RebuiltState {
         Ok(())
     }
 
+    /// Applies one entry to the state, and checks that its leaves equal the stored ones.
     fn replay_entry<E: Engine>(&mut self, entry: &Entry, archive: &Archive<E>, engine: &E) -> Result<(), StorageFault> {
         let log_id = entry.log_id;
         self.last = Some(log_id);
@@ -112,6 +115,7 @@ impl RebuiltState {
             }
             EntryPayload::Normal(batch) => {
                 let Some(admitted) = admitted(batch, &log_id) else {
+                    // The entry is void, so it did not change the state the first time either.
                     return Ok(());
                 };
                 let Admitted { entry, commands } = admitted;
@@ -128,6 +132,8 @@ impl RebuiltState {
         Ok(())
     }
 
+    /// Returns the state after this entry, if it can become a snapshot. For that, the entry must end with a StateRoot
+    /// leaf, and openraft's membership must equal the roster.
     fn pending_snapshot_of(&self, log_id: LogId, applied: &Applied) -> Option<PendingSnapshot> {
         let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let roster = applied_roster(&self.state)?;

@@ -1,9 +1,12 @@
-//! Signs heads apart from apply, if the node's keys are in a token. So no entry, and no RED, waits for the token.
-//! Only a node that finds two histories on its own disk signs the evidence during apply.
+//! Signs tree heads in a background task, if the node's keys are in a hardware token. Applying an entry then only
+//! queues (*defers*) its head, so no entry, and no RED, waits for the token. There is one exception: a node that finds
+//! two histories on its own disk signs the evidence while it applies the entry.
 //!
-//! A token may be slower than the journal, so a node skips heads. A majority must still sign the same ones. Each node
-//! therefore takes the waiting head with the lowest root, and drops the earlier ones. Heads of stops and snapshots go
-//! first. A hold also applies to the heads that were waiting when it began.
+//! A token may be slower than the journal, so a node must skip some heads. But a majority must sign the same heads.
+//! So all nodes choose by one rule: sign the waiting head with the lowest root hash, and drop the earlier heads.
+//! But *urgent* heads go first: those of stops, and those that a snapshot or a change of the roster needs.
+//!
+//! A hold (see `CosignHold`) also withholds the heads that were already waiting when the hold began.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,27 +18,29 @@ use redlatch_types::sign::CannotSign;
 use super::{CosignHold, Cosigner, HeadKind, Inner, LAST_SIGNED_KEY, UnsignedHead, encode_last};
 use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch};
 
-/// Most heads that wait. A later head proves the leaves of a dropped one.
+/// The most heads that may wait. Dropping a head loses no proof, because a later head covers its leaves too.
 const DEFERRED_MAX: usize = 256;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The heads that wait for the token, in ascending order.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
-    /// Each head with the value that `last_positive` had then.
+    /// Each head, with the value of `last_positive` at the time when the head was queued.
     heads: VecDeque<(UnsignedHead, u64)>,
     /// Size of the last head with a positive marker. 0 if a stop has followed it.
     last_positive: u64,
 }
 
 impl Deferred {
-    /// Forgets all but the heads of stops, because the node has lost its vote. Its removal is such a head.
+    /// Drops the waiting heads when the node has lost its vote, except those of the kind `Stop`. The head of the node's
+    /// own removal has that kind, so the node still signs it.
     pub(super) fn lose_vote(&mut self) {
         self.heads.retain(|(head, _)| head.kind == HeadKind::Stop);
     }
 }
 
 impl Inner {
+    /// Queues a head. A full queue drops its oldest head that is not urgent, or its oldest head if all are urgent.
     pub(super) fn defer(&mut self, head: UnsignedHead) {
         match head.kind {
             HeadKind::Positive => self.deferred.last_positive = head.size,
@@ -43,8 +48,8 @@ impl Inner {
             HeadKind::Neutral => {}
         }
         if self.deferred.heads.len() == DEFERRED_MAX {
-            let oldest = self.deferred.heads.iter().position(|(it, _)| !self.is_urgent(it));
-            self.deferred.heads.remove(oldest.unwrap_or(0));
+            let oldest_not_urgent = self.deferred.heads.iter().position(|(it, _)| !self.is_urgent(it));
+            self.deferred.heads.remove(oldest_not_urgent.unwrap_or(0));
         }
         self.deferred.heads.push_back((head, self.deferred.last_positive));
     }
@@ -55,9 +60,10 @@ impl Inner {
 
     /// The waiting heads that this node may publish now.
     fn signable(&self) -> impl Iterator<Item = UnsignedHead> {
-        let published = self.recent.back().map_or(0, |it| it.size);
+        let published_size = self.recent.back().map_or(0, |it| it.size);
         self.deferred.heads.iter().filter_map(move |(head, last_positive)| {
-            let is_withheld = self.hold != CosignHold::None && *last_positive > published;
+            // During a hold, a head must not cover a positive marker that no published head covers yet.
+            let is_withheld = self.hold != CosignHold::None && *last_positive > published_size;
             (self.fork.is_none() && head.size <= self.written && !is_withheld).then_some(*head)
         })
     }
@@ -66,7 +72,8 @@ impl Inner {
         self.signable().find(|it| self.is_urgent(it)).or_else(|| self.signable().min_by_key(|it| it.root))
     }
 
-    /// Removes a head and all earlier ones. Returns `false` if the node may no longer publish the head.
+    /// Removes a head and all earlier ones from the queue. If the node may no longer publish the head, this removes
+    /// nothing and returns `false`.
     fn take_deferred(&mut self, head: UnsignedHead) -> bool {
         let is_signable = self.signable().any(|it| it == head);
         if is_signable {
@@ -77,16 +84,18 @@ impl Inner {
 }
 
 impl<E: Engine> Cosigner<E> {
-    /// Why one of this node's keys gives no signature now.
+    /// Returns why one of this node's keys cannot sign now. `None` if no key reports a fault.
     pub fn key_fault(&self) -> Option<CannotSign> {
         [&self.keys.log, &self.keys.cosigner, &self.keys.record].into_iter().find_map(|it| it.fault())
     }
 
+    /// Whether heads are signed in the background, because a key for heads is in a token.
     pub(crate) fn defers(&self) -> bool {
         self.keys.log.is_external() || self.keys.cosigner.is_external()
     }
 
-    /// Signs, stores and publishes the next waiting head. If it cannot, it pauses.
+    /// Signs, stores and publishes the next waiting head. If no head can be signed now, or the token fails, this only
+    /// pauses.
     pub(crate) async fn sign_deferred(self: &Arc<Self>) -> Result<(), StorageFault> {
         let next = self.lock().next_deferred();
         let Some(unsigned) = next else {
@@ -98,6 +107,7 @@ impl<E: Engine> Cosigner<E> {
             world::sleep(RETRY_PAUSE).await;
             return Ok(());
         };
+        // Check again, because a hold may have begun, for example, while the token was signing.
         if !self.lock().take_deferred(unsigned) {
             return Ok(());
         }

@@ -21,9 +21,9 @@ use crate::engine::Engine;
 /// The witnessed heads that this node knows.
 #[derive(Debug, Default)]
 pub(super) struct Witnessed {
-    /// The highest witnessed head that is in the own tree.
+    /// The highest witnessed head that matches this node's tree.
     highest: Option<CosignedHead>,
-    /// A higher witnessed head from a peer. It waits until the own tree reaches it.
+    /// A higher witnessed head from a peer. It waits until this node's tree is large enough for a comparison.
     ahead: Option<CosignedHead>,
 }
 
@@ -45,9 +45,10 @@ impl<E: Engine> Cosigner<E> {
         self.raise_witness_demand(size);
     }
 
-    /// Notes that the leaves of a new entry need the witnesses. Only the entry's leader asks the
-    /// peers for their heads now. Its message brings its own head to the other nodes, and a receipt
-    /// that waits on one of them asks for itself.
+    /// Notes that the leaves of a new entry need the witnesses.
+    ///
+    /// Only the entry's leader asks the peers for their heads now, and its request carries the leader's own head.
+    /// Another node asks only if a receipt is requested from that node.
     pub(crate) fn expect_witnesses(&self, size: u64, leader: u64) {
         if leader == self.own_id {
             self.needs_head(size);
@@ -68,15 +69,15 @@ impl<E: Engine> Cosigner<E> {
         self.witness_demand.subscribe()
     }
 
-    /// Takes a head that a majority of voters and enough witnesses have cosigned. It may come from
-    /// any sender. If this node's tree has not reached the head, the head waits.
+    /// Verifies and records a head that a majority of voters and enough witnesses have cosigned. It may come from any
+    /// sender. If this node's tree is still smaller than the head, the head is kept until the tree has grown.
     ///
     /// # Errors
     /// [`BadHead`] if cosignatures are missing or invalid. Nothing has changed then.
     pub fn receive_witnessed(&self, note: &Note) -> Result<(), BadHead> {
         let received = Checkpoint::parse(note.text()).map_err(|_| BadHead::Signature)?;
-        let covers = |known: CosignedHead| rank(&known) >= (received.size, note.signatures().len());
-        if self.witnessed().is_some_and(covers) {
+        let is_at_least_as_good = |known: CosignedHead| rank(&known) >= (received.size, note.signatures().len());
+        if self.witnessed().is_some_and(is_at_least_as_good) {
             return Ok(());
         }
         // Check signatures without the lock, because apply needs it.
@@ -90,9 +91,11 @@ impl<E: Engine> Cosigner<E> {
         Ok(())
     }
 
-    /// Takes a head for which this node itself has collected the witness signatures, and sends it
-    /// to the peers at once. A witnessed head from a peer is only sent together with the next head
-    /// that this node signs, because its sender informs the other peers.
+    /// Records a head for which this node itself has collected the witness signatures, and has it sent to the peers at
+    /// once.
+    ///
+    /// In contrast, a witnessed head from a peer is passed on only with the next head that this node signs, because
+    /// that peer informs the other nodes itself.
     ///
     /// # Errors
     /// [`BadHead`], as for a head from a peer.
@@ -108,7 +111,7 @@ impl<E: Engine> Cosigner<E> {
         self.own_witnessed.subscribe()
     }
 
-    /// The head with the valid signature lines of witnesses added.
+    /// Returns the signed text (the *note*) of `head`, and adds those `lines` that are valid signatures of witnesses.
     pub fn with_witnesses(&self, head: &CosignedHead, lines: &[SignatureLine]) -> Note {
         let keys = self.keys();
         let mut note = head.note.clone();
@@ -130,8 +133,11 @@ impl<E: Engine> Cosigner<E> {
         self.signed_note(self.recent(u64::MAX).pop()?)
     }
 
-    /// The two signed heads that prove the fork, for the sentinel. A node that has signed nothing
-    /// since its start has no head of its own tree yet. It then waits for one from its peers.
+    /// Returns the two signed heads that prove a fork to the sentinel: the contradicting head, and a head of this
+    /// node's tree.
+    ///
+    /// Returns `None` if there is no fork, or if the second head is still missing. A node that has signed nothing since
+    /// its start must first get that head from its peers.
     pub fn contradiction(&self) -> Option<(Note, Note)> {
         let found = self.signed_note(*self.fork()?.found)?;
         let own_note = self.own_note().filter(|note| note.text() != found.text())?;
@@ -145,7 +151,7 @@ impl<E: Engine> Cosigner<E> {
         Some(note)
     }
 
-    /// Takes the last head that a witness knows, and returns its size. The head may belong to
+    /// Records the last head that a witness knows, and returns its size. The head may belong to
     /// another history, so it is compared with this node's tree like a peer's head.
     ///
     /// # Errors
@@ -162,7 +168,8 @@ impl<E: Engine> Cosigner<E> {
         Ok(checkpoint.size)
     }
 
-    /// Compares the waiting head with this node's tree, once the tree is large enough.
+    /// Compares the waiting head (`ahead`) with this node's tree, once the tree is large enough. A matching head may
+    /// become the highest witnessed head. A different root is a fork.
     pub(super) fn check_witnessed_ahead(&self, inner: &mut Inner) {
         let Some(head) = inner.witnessed.ahead.take() else {
             return;

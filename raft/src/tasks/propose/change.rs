@@ -1,4 +1,5 @@
-//! Finds and makes one step of openraft's membership towards the roster.
+//! Finds and makes one step of openraft's membership towards the roster. A *step* changes one node, for example by
+//! adding a learner or promoting it. The leader's proposer calls this between two batches.
 //!
 //! [`MembershipView::next`] decides which step is next, from the current membership. So any leader
 //! can continue after an interrupted step.
@@ -19,22 +20,24 @@ use crate::tasks::handover;
 /// Pause after openraft has refused a step, so that the proposer does not retry in a tight loop.
 const MEMBERSHIP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The next step.
+/// Returns the next step, from the applied roster and from how much of the log each follower has.
 pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
     let metrics = raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
-    let last = metrics.last_log_index.unwrap_or_default();
+    let last_index = metrics.last_log_index.unwrap_or_default();
     let replication = metrics.replication.iter().flatten();
-    let is_near_end = |at: u64| at.saturating_add(CAUGHT_UP_ENTRIES) >= last;
-    let log_ends: BTreeMap<u64, u64> = replication.filter_map(|(node, at)| Some((*node, at.as_ref()?.index))).collect();
+    let is_near_end = |log_end: u64| log_end.saturating_add(CAUGHT_UP_ENTRIES) >= last_index;
+    let log_ends: BTreeMap<u64, u64> =
+        replication.filter_map(|(node, log_end)| Some((*node, log_end.as_ref()?.index))).collect();
     let nodes_with = |is_far_enough: &dyn Fn(u64) -> bool| -> BTreeSet<u64> {
-        let nodes = log_ends.iter().filter(|(_, at)| is_far_enough(**at));
+        let nodes = log_ends.iter().filter(|(_, log_end)| is_far_enough(**log_end));
         nodes.map(|(node, _)| *node).collect()
     };
     let seats = shared.seats();
-    // A node can be promoted again before it has left the membership. It then stays a voter. Its
-    // vote is above this leader's term (see `peer::floor`), so it refuses this leader. The leader
-    // of the next term remembers no log of it.
+    // A node that has rejoined with a new disk must leave the membership once, so that openraft forgets its old log.
+    // But the roster can promote it again before it has left, and then it stays a voter. That is safe: its vote is
+    // above this leader's term (see `peer::floor`), so it refuses this leader. And the leader of the next term does not
+    // remember its old log.
     let remains_voter = |node| seats.voters.contains(&node) && membership.voter_ids().any(|it| it == node);
     let rejoined_nodes =
         shared.rejoined_nodes.retain(|node| membership.get_node(&node).is_some() && !remains_voter(node));
@@ -43,7 +46,7 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
         seats: &seats,
         membership,
         caught_up: &nodes_with(&is_near_end),
-        fully_caught_up: &nodes_with(&|at| at >= last),
+        fully_caught_up: &nodes_with(&|log_end| log_end >= last_index),
         rejoined_nodes: &rejoined_nodes,
     }
     .next()
@@ -54,9 +57,9 @@ pub(super) async fn make_step<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>, 
     if step == Step::HandOver {
         return handover::after_removal(&shared, &raft).await;
     }
-    let now = Arc::clone(&raft.metrics().borrow_watched().membership_config);
-    let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *now.log_id() };
-    let next = step.membership_after(now.membership());
+    let current = Arc::clone(&raft.metrics().borrow_watched().membership_config);
+    let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *current.log_id() };
+    let next = step.membership_after(current.membership());
     if let Err(error) = raft.append_membership(next, EntryPayload::Blank, [unchanged]).await {
         tracing::warn!(%step, %error, "openraft refused a membership step; it is retried");
         world::sleep(MEMBERSHIP_RETRY_PAUSE).await;
