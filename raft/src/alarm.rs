@@ -3,17 +3,18 @@
 use crate::engine::StorageFault;
 use crate::peer::peers::PeerRow;
 
-/// Why the process must exit with an error. The node serves, votes and acknowledges nothing more.
+/// Why the process must exit with an error. From then on the node does not serve, vote or acknowledge.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FatalCause {
     /// The store has failed. Nothing is retried, because a second fsync may report success for lost
     /// data.
     #[error("storage: {0}")]
     Storage(StorageFault),
-    /// A peer remembers more of this node than its disk holds. The disk went back in time.
+    /// A peer has seen this node in a later state than the node's disk holds. So the disk was rolled back, for example
+    /// from a backup.
     #[error("rolled_back: a peer remembers {0}")]
     RolledBack(PeerRow),
-    /// The roster in force has another name or other keys under this node's number.
+    /// The roster in force lists a different name or different keys under this node's number.
     #[error("the roster in force names other keys for this node")]
     NotThisNode,
     /// The root has begun a later history of the journal, with this number, and a majority of its

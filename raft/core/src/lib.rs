@@ -7,12 +7,14 @@
 //!          canonical           only read                 └──leaf──▶ Log (tree, positions)
 //! ```
 //!
+//! `Authority` is the state that the rules read. `Log` is the Merkle tree of all events, each of which is one leaf.
+//!
 //! - `admit` reads no state. It decodes a command, checks that the encoding is canonical, and
 //!   checks every signature against the key that the record names. It may run in parallel, and its
 //!   result may be cached.
 //! - `decide` checks everything else against the state and changes nothing.
 //! - `evolve` applies one event to the state, checks nothing and cannot fail.
-//! - [`State::apply`] runs one Raft entry, an ordered batch, through the three.
+//! - [`State::apply`] runs one Raft entry, an ordered batch of commands, through these three functions.
 //!
 //! Time comes from `Tick` commands only, and only `decide` judges expiry. All collections are
 //! ordered. So two replicas that apply the same entries have equal states.
@@ -27,7 +29,7 @@
 //!                 repeats
 //!   helpers       fence, scope, persons, client, heads,   the checks and changes that features share
 //!                 updates, rules_digests, guard
-//!   data          authority, admit, index, tiles,         the state with every feature's part, and what
+//!   data          authority, admit, index, tiles,         the state of all features, and code that
 //!                 development, founding, registry,        needs no state
 //!                 webauthn, planted
 //! ```
@@ -76,7 +78,7 @@ pub mod webauthn;
 
 #[cfg(test)]
 extern crate self as redlatch_journal;
-// The tests are a module of the crate, because only there can they plant a `Bug`.
+// The tests are a module of the crate, because only there can they plant a `Bug`: switch a rule off on purpose.
 #[cfg(test)]
 #[path = "../tests/main.rs"]
 mod tests;

@@ -1,6 +1,8 @@
 //! Finds the owners who must approve an action. docs/ARCHITECTURE.md has the rules.
 //!
-//! The freeze writes them into the intent. Another rule or person voids the intent, so no later step looks again.
+//! An *owner rule* names a realm, a prefix of resources or a pattern of paths, and a *group*: some persons, and how
+//! many of them must approve. FREEZE writes the needed groups into the intent, as notes. Any change of a rule or a
+//! person voids the intent, so no later step has to look for owners again.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +19,14 @@ use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_am
 use crate::scope::Act;
 
 impl Authority {
-    /// What a live intent lacks after its recorded approvals.
+    /// The approvals that a live intent still lacks, given those that are recorded.
     fn tally(&self, digest: IntentDigest) -> Option<Tally> {
         let approvers = Vec::from_iter(self.approvals_of(digest).map(|(person, _)| person));
         Some(Tally::of(self.governance.as_ref()?, &self.intents.get(&digest)?.intent, &approvers))
     }
 
-    /// How many approvals an intent needs at least, with the recorded ones. They suffice exactly if they are so many.
+    /// The least number of approvals that an intent needs in total, including those already recorded. The intent is
+    /// approved exactly when its recorded approvals reach this number.
     pub fn approvals_needed(&self, digest: IntentDigest) -> u64 {
         let usual = self.governance.as_ref().map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1));
         let recorded = self.approvals_of(digest).count() as u64;
@@ -47,7 +50,8 @@ impl Authority {
     }
 }
 
-/// One note for each group of owners that must approve a proposal.
+/// Returns the intent's notes about owners: one note, with its realm, for each group that must approve the proposal.
+/// Notes are stored as marked entries of the intent's list of weakened checks, which explains their type.
 pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<(Name, OldTestsV1)> {
     let payload = &proposal.payload;
     let mut rules = if payload.class().is_external() {
@@ -55,13 +59,16 @@ pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &Propo
     } else {
         RulesInForce { state, governance, rules: governance.constitution.owner_rules() }.concerned_by(payload)
     };
+    // Several rules can name the same group in one realm. Keep only the first of them.
     let mut groups = BTreeSet::new();
     rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
     rules.iter().map(|it| (it.realm.clone(), it.note().entry(&proposal.evidence))).collect()
 }
 
-/// Whether persons decide an action even if it needs no owner. Only persons name owners. A policy asks no verifier, so
-/// it would believe the proposer's list of touched paths.
+/// Whether persons must decide an action even if it needs no owner's approval. There are two such cases.
+///
+/// An amendment changes the owner rules, which only persons may do. Or a policy would decide an action in a repository
+/// whose paths have owners. A policy asks no verifier, so the proposer's list of touched paths would go unchecked.
 pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, variant: AuthorityVariant) -> bool {
     let current = &governance.constitution;
     let changes_rules = matches!(payload, ActionPayload::ConstitutionAmend(it)
@@ -69,7 +76,10 @@ pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, va
     changes_rules || (variant == AuthorityVariant::Policy && current.has_owned_paths(payload))
 }
 
-/// Refuses an intent that its owners cannot approve, and a new rule that its owners could not use or change again.
+/// Refuses an intent if too few of its owners are able to approve it.
+///
+/// Also refuses an amendment that adds a rule which its owners could neither use nor change again. All owners in a new
+/// rule must be enrolled persons. Enough of them must have the realm's scope, and a key that can approve an amendment.
 pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let needed = intent.needed_owners();
     if !needed.is_empty() {
@@ -78,23 +88,25 @@ pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionInte
     }
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else { return Ok(()) };
     let keys = governance.human_keys.values().map(|it| &it.key).filter(|it| may_approve(governance, intent, it));
-    let holders = BTreeSet::from_iter(keys.map(|it| &it.subject_id));
+    let key_holders = BTreeSet::from_iter(keys.map(|it| &it.subject_id));
     let current = governance.constitution.owner_rules();
     for rule in amendment.constitution.owner_rules().iter().filter(|it| !current.contains(it)) {
         let enrolled = rule.owners.persons.iter().filter_map(|it| governance.enrolled(it));
         let persons = Vec::from_iter(enrolled.filter(|it| is_person(it)));
-        let able = persons.iter().filter(|it| it.scopes.contains(&rule.realm) && holders.contains(&it.subject_id));
+        let able = persons.iter().filter(|it| it.scopes.contains(&rule.realm) && key_holders.contains(&it.subject_id));
         let are_enough = able.count() as u64 >= rule.owners.approvals;
         ensure(persons.len() == rule.owners.persons.len() && are_enough, Refusal::NoApprover)?;
     }
     Ok(())
 }
 
+/// Whether the subject is a person, and not just a further client of a person.
 fn is_person(subject: &ClientIdentityV1) -> bool {
     subject.actor_kind == ActorKind::Human && *subject.person() == subject.subject_id
 }
 
-/// Refuses the feature level at which scopes bind approvals, while an action would then lack approvers.
+/// From `TEAM_LEVEL` on, a person may approve only in the realms of their scopes. Refuses to raise the feature level
+/// that far if some realm would then have too few approvers.
 pub(crate) fn check_level(governance: &Governance, next_level: u64) -> Result<(), Refusal> {
     let subjects = Vec::from_iter(governance.subjects.values());
     let keys = governance.human_keys.values().map(|it| &it.key).filter(|it| is_usable_key(governance, it));
@@ -102,7 +114,8 @@ pub(crate) fn check_level(governance: &Governance, next_level: u64) -> Result<()
     ensure(next_level < TEAM_LEVEL || lacking.is_empty(), Refusal::NoApprover)
 }
 
-/// Says which rules a change of the organism concerns.
+/// The owner rules in force. Finds the rules whose owners must approve a change of the organism. Each `of_*` method
+/// returns those rules for one kind of change.
 struct RulesInForce<'a> {
     state: &'a Authority,
     governance: &'a Governance,
@@ -110,7 +123,8 @@ struct RulesInForce<'a> {
 }
 
 impl RulesInForce<'_> {
-    /// The concerned rules without their revoked owners, so that the remaining persons can repair a rule.
+    /// Returns the rules that the action or one of its bundled parts concerns. Revoked owners are left out, and the
+    /// number of approvals is capped at the owners who remain, so that those persons can still repair the rule.
     fn concerned_by(&self, payload: &ActionPayload) -> Vec<OwnerRule> {
         let parts = payload.parts();
         let mut rules = Vec::from_iter(parts.iter().chain([payload]).flat_map(|it| self.of_part(it)));
@@ -135,15 +149,15 @@ impl RulesInForce<'_> {
         } else if let ActionPayload::KeyChange(change) = payload
             && let KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) = &**change
         {
-            // The holder of the new key approves in the owner's name.
+            // The holder of a new key can approve in the owner's name. So each rule that names this owner is concerned.
             self.matching(|it| it.owners.persons.contains(&key.subject_id))
         } else {
             Vec::new()
         }
     }
 
-    /// The resolution of a landing can record any head, so it needs the same owners as an adoption. `None` for an unknown
-    /// transaction, which the freeze refuses.
+    /// The rules for resolving an effect whose outcome is unknown. Resolving a landing can record any head, so it needs
+    /// the same owners as an adoption. `None` for an unknown transaction, which FREEZE refuses anyway.
     fn of_resolution(&self, id: &TransactionId) -> Option<Vec<OwnerRule>> {
         let resource = if let Some(rollback) = self.state.rollbacks.get(id) {
             rollback.order.resource.clone()
@@ -158,31 +172,36 @@ impl RulesInForce<'_> {
         })
     }
 
+    /// The rules of one realm that an amendment to the constitution `next` concerns.
     fn of_amendment(&self, realm: &Name, next: &ConstitutionV1) -> Vec<OwnerRule> {
         let current = &self.governance.constitution;
-        // A push to a free ref needs no approval.
+        // A push to an unprotected ref needs no approval. So changing which refs are protected concerns every rule.
         if next.protection_of(realm).ref_prefixes != current.protection_of(realm).ref_prefixes {
             return self.matching(|it| it.realm == *realm);
         }
-        let kept = next.owner_rules();
-        let mut rules = self.matching(|it| it.realm == *realm && !kept.contains(it));
+        let next_rules = next.owner_rules();
+        // The rules that are changed or removed, and the rules for paths that may lose files to another rule.
+        let mut rules = self.matching(|it| it.realm == *realm && !next_rules.contains(it));
         rules.extend(current.path_rules(realm).narrowed_by(&next.path_rules(realm)).into_iter().cloned());
-        // Forge rules say whose request is their own.
-        if next.forge_rules_of(realm) != current.forge_rules_of(realm) || self.adds_owners(realm, &kept) {
+        // Forge rules map accounts to subjects. So they decide which requests count as an owner's own, which that owner
+        // may not approve.
+        if next.forge_rules_of(realm) != current.forge_rules_of(realm) || self.adds_owners(realm, &next_rules) {
             rules.extend(self.of_realm(realm));
         }
         rules
     }
 
-    /// Whether the next rules have a new owner in the realm, or a new rule for all of it. Such a person could then
-    /// speak for the realm in place of its present owners.
+    /// Whether the next rules have a new owner in the realm, or a new rule for the whole realm. The persons in such a
+    /// rule could then approve for the realm in place of its present owners.
     fn adds_owners(&self, realm: &Name, next: &[OwnerRule]) -> bool {
-        let known = self.enrolled_owners(realm);
+        let present_owners = self.enrolled_owners(realm);
         let mut added = next.iter().filter(|it| it.realm == *realm && !self.rules.contains(it));
-        added.any(|rule| rule.owned == Owned::Realm || rule.owners.persons.iter().any(|it| !known.contains(it)))
+        added
+            .any(|rule| rule.owned == Owned::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it)))
     }
 
     fn of_subject_change(&self, change: &SubjectPayload) -> Vec<OwnerRule> {
+        // A revocation concerns the rules that it leaves with too few owners.
         if let SubjectPayload::Revoke(revoked) = change {
             return self.matching(|OwnerRule { owners, .. }| {
                 let remaining = owners.persons.iter().filter(|it| *it != revoked && self.is_enrolled(it));
@@ -190,19 +209,20 @@ impl RulesInForce<'_> {
             });
         }
         let Some(next) = change.record(|it| self.governance.enrolled(it)) else { return Vec::new() };
-        let known = self.governance.enrolled(&next.subject_id);
-        let gained = next.scopes.iter().filter(|realm| known.is_none_or(|it| !it.scopes.contains(realm)));
-        let mut rules = Vec::from_iter(gained.flat_map(|it| self.of_realm(it)));
-        // Without the scope, an owner could no longer approve what is theirs.
+        let enrolled_now = self.governance.enrolled(&next.subject_id);
+        let gained_realms = next.scopes.iter().filter(|realm| enrolled_now.is_none_or(|it| !it.scopes.contains(realm)));
+        let mut rules = Vec::from_iter(gained_realms.flat_map(|it| self.of_realm(it)));
+        // An owner who loses a realm's scope can no longer approve there, so that owner's rules are concerned too.
         rules.extend(self.matching(|rule| {
             let loses_realm =
-                known.is_some_and(|it| it.scopes.contains(&rule.realm)) && !next.scopes.contains(&rule.realm);
+                enrolled_now.is_some_and(|it| it.scopes.contains(&rule.realm)) && !next.scopes.contains(&rule.realm);
             loses_realm && rule.owners.persons.contains(&next.subject_id)
         }));
         rules
     }
 
-    /// The owners of a whole realm. If it has none, any one owner of a part speaks for the realm.
+    /// Returns the rules for the whole realm. If those rules have no enrolled owner, returns a substitute rule, under
+    /// which any one owner of a part of the realm can approve.
     fn of_realm(&self, realm: &Name) -> Vec<OwnerRule> {
         let whole = self.matching(|it| it.realm == *realm && it.owned == Owned::Realm);
         if whole.iter().flat_map(|it| &it.owners.persons).any(|it| self.is_enrolled(it)) {

@@ -1,5 +1,8 @@
 //! Planted bugs: checks of this crate that a test or a simulated run may switch off, to prove that
 //! some test notices.
+//!
+//! Each comment below describes the wrong behaviour that appears while that bug is planted. The rule itself is where
+//! the code asks for the bug, so search for `Bug::` and its name. In released builds, `planted()` is always false.
 
 redlatch_types::planted_bugs! {
     /// Bugs that a test can plant in the journal.
@@ -18,17 +21,17 @@ redlatch_types::planted_bugs! {
         ResultOutlivesStop,
         /// A commit is released after a stop has undone its landing.
         UndoneIsReleased,
-        /// The head of a free branch counts as a base.
+        /// The head of an unprotected branch counts as a base.
         FreeHeadIsBase,
         /// Declined work lands without persons.
         DeclinedWorkLands,
-        /// The next attempt at a step lands without persons, although a person has declined the last one.
+        /// The next attempt at a step lands without persons, although a person has declined the previous attempt.
         DeclinedStepLands,
-        /// A landing that was frozen before the decline of its commit goes on without persons.
+        /// A landing goes on without persons if its intent was frozen before a person declined its commit.
         DeclineComesTooLate,
         /// A repeat of the last RED is latched again.
         RedLatchedAgain,
-        /// A clock reading counts although it names an earlier tick.
+        /// A node's clock reading counts although it was made for an earlier tick.
         AnyReadingCounts,
         /// A repeated command is refused, although its first run succeeded.
         RepeatRefused,
@@ -52,25 +55,25 @@ redlatch_types::planted_bugs! {
         EpochUnfenced,
         /// Two steps of an intent are accepted in one entry.
         StepsShareAnEntry,
-        /// Any variant may decide.
+        /// Persons, the quorum or a policy may decide an intent that requires another of these three.
         VariantUnchecked,
         /// The sentinel's verdict is not checked.
         GreenUnchecked,
         /// A decided intent is decided again.
         DecidedTwice,
-        /// Votes outside the sheet count.
+        /// Votes that are not in the ballot's seal list count.
         VotesOutsideTheSheet,
         /// Fewer approvals than the threshold suffice.
         ThresholdUnchecked,
         /// Fewer failure domains than the floor suffice.
         DomainsUnchecked,
-        /// The quorum's decision record is not compared with the rebuilt one.
+        /// The quorum's decision record is not compared with the record that the journal rebuilds.
         DecisionBelieved,
         /// The proposer may approve.
         ProposerApproves,
         /// An approval counts for another intent.
         ApprovalServesAnyIntent,
-        /// A key of another person approves.
+        /// A person's challenge can be answered with another person's key.
         KeyOfAnybody,
         /// The claims in an assertion are not checked.
         ClaimsUnchecked,
@@ -94,7 +97,7 @@ redlatch_types::planted_bugs! {
         AmendmentOfAnother,
         /// A subject may promote itself.
         PromotesItself,
-        /// Evidence for one subject, action and resource promotes another.
+        /// A promotion replaces a grant that is for another subject, action or resource.
         PromotionOfAnotherTuple,
         /// A promotion needs no data.
         PromotionWithoutData,
@@ -124,23 +127,23 @@ redlatch_types::planted_bugs! {
         AnyIngressServes,
         /// An empty list in a grant covers everything.
         EmptyListAllows,
-        /// A mode is activated without gate receipts.
+        /// A mode is activated without the receipts of its gates.
         ModeWithoutGates,
-        /// A verdict from before the freeze counts.
+        /// A verdict from before the intent was frozen counts.
         VerdictBeforeTheFreeze,
-        /// The caller is the subject that the body names.
+        /// The caller is taken from the command's body, and not from its signature.
         CallerFromTheBody,
-        /// Changes of the governance since the freeze are ignored.
+        /// Changes of the governance since the intent was frozen are ignored.
         GovernanceUnchecked,
         /// An expired constitution stays in force.
         EndedConstitutionServes,
         /// The marker of a stop does not forbid a positive decision.
         StopRestsOnADecision,
-        /// A RED after a gap stops only its own scope.
+        /// A RED after a gap in the sequence of REDs stops only its own scope, and not everything.
         GapStopsItsScopeOnly,
         /// An attempt at a stop never expires.
         AttemptNeverDies,
-        /// A claimed latch accepts another attempt.
+        /// A latch whose stop is already claimed accepts another attempt at that stop.
         LatchHasTwoStops,
         /// An attempt at a stop is prepared twice.
         AttemptSpentTwice,
@@ -170,7 +173,7 @@ redlatch_types::planted_bugs! {
         OlderBootCounted,
         /// Positive commands are accepted while the stop path is not proven.
         StopPathUntested,
-        /// A resource is changed while an effect on it must be undone.
+        /// A resource is changed although an earlier effect on it still waits to be undone.
         BuiltOnWhatIsUndone,
         /// A rollback counts as done at any head that the executor reports.
         UndoneByWord,
@@ -258,7 +261,7 @@ redlatch_types::planted_bugs! {
         FingerprintUnchecked,
         /// A grant is restored above the tier that it had before the reset.
         RestoredTooHigh,
-        /// An agent asks for persons although a grant reaches its landing.
+        /// An agent can send its landing to persons although a grant covers that landing.
         AgentPicksItsJudge,
         /// A landing is frozen without a passed receipt of a required check.
         LandsUnchecked,
@@ -272,7 +275,7 @@ redlatch_types::planted_bugs! {
         DeliversUnchecked,
         /// A landing moves a tag.
         TagsMove,
-        /// Persons adopt a head, although the journal has another one than they have seen.
+        /// Persons adopt a head, although the journal's recorded head differs from the one that they have seen.
         AnyHeadAdopted,
         /// A run is dispatched, and goes on, under a RED.
         RunIgnoresRed,
@@ -284,7 +287,7 @@ redlatch_types::planted_bugs! {
         OldRunReports,
         /// Any subject reviews, also the worker.
         AnybodyReviews,
-        /// A commit that no reviewer has approved lands for a step with work.
+        /// A commit that no reviewer has approved lands for a step that workers do.
         LandsUnreviewed,
         /// A run ends while its committed landing can still move the ref.
         RunEndsInFlight,
@@ -298,7 +301,7 @@ redlatch_types::planted_bugs! {
         ClosesUncleaned,
         /// A mission without success ends before its cleanup.
         FailsUncleaned,
-        /// An agent gives up over a blocking branch without a founder.
+        /// An agent gives up without a founder's yes although a branch blocks the work.
         GivesUpOverBlocker,
         /// A closing mission spends, branches and proposes.
         ClosingMissionWorks,
@@ -306,9 +309,9 @@ redlatch_types::planted_bugs! {
         ClosingIgnoresRed,
         /// An answer counts after any later event.
         AnswerOutlivesQuestion,
-        /// An answer of a panel is shown while others can still be sealed.
+        /// A member of a panel reveals its answer while other members can still seal theirs.
         PanelRevealsEarly,
-        /// A delegation has more paths, workers or attempts than its whole.
+        /// A delegation has more paths, workers or attempts than the work that it is a part of.
         DelegationWidens,
         /// A landing touches a block without the checks of that block.
         BlockUnchecked,
@@ -328,7 +331,7 @@ redlatch_types::planted_bugs! {
         ModeUnmeasured,
         /// A higher mode does not wait for its delay.
         ModeUndelayed,
-        /// A lower mode or tier waits for a committed change.
+        /// The lowering of a mode or tier has to wait for another committed change.
         LoweringWaits,
         /// An amendment, which the quorum may decide, changes the evidence rule.
         AmendmentChangesEvidence,
@@ -336,7 +339,7 @@ redlatch_types::planted_bugs! {
         AnyCohortCounts,
         /// A measurement counts although it does not meet the spec.
         AnyCountsPass,
-        /// A measurement answers another request than the last one.
+        /// A measurement counts although it does not answer the latest request.
         AnyRangeMeasured,
         /// An unlisted runner measures, or one person measures twice.
         AnybodyMeasures,
@@ -344,15 +347,15 @@ redlatch_types::planted_bugs! {
         OneRunnerSuffices,
         /// A measurement counts after its expiry.
         MeasurementNeverEnds,
-        /// An error leaves earlier measurements and the canary as they are.
+        /// An agent's error neither voids earlier measurements nor closes the agent's canary.
         LateErrorHidden,
-        /// Only the freeze looks at the evidence.
+        /// The evidence is checked only when the intent is frozen, and not at its later steps.
         EvidenceCheckedOnce,
-        /// Cases from before a spec count for it.
+        /// Cases count for a spec although they happened before that spec was set.
         SpecFollowsCases,
         /// Cases from before a demotion count.
         DemotionKeepsCases,
-        /// Each landing of one commit is a case.
+        /// Several landings of the same commit count as several cases.
         CommitCountsTwice,
         /// A landing is a case before its reversal window has ended.
         WindowIgnored,
@@ -366,9 +369,9 @@ redlatch_types::planted_bugs! {
         VerdictSealedLate,
         /// A verdict that persons could read is a case.
         VerdictShownEarly,
-        /// A reviewer shows another verdict than it has sealed.
+        /// A reviewer reveals a verdict that differs from its sealed verdict.
         AnyVerdictOpens,
-        /// A reviewer hides an error by never showing its verdict.
+        /// A reviewer hides an error by never revealing its verdict.
         UnopenedSealFlatters,
         /// FULL_AUTONOMY and its releases need no calibrated reviewer.
         ReviewerUncalibrated,
@@ -392,19 +395,19 @@ redlatch_types::planted_bugs! {
         SilenceApproves,
         /// A release reaches stable without canary.
         StableBeforeCanary,
-        /// The final gate is claimed over gates that have not run, or before the ratification.
+        /// The final gate is claimed although other gates have not run, or before the ratification.
         FinalGateClaimedEarly,
         /// A landing request goes on after a stop in its scope.
         RequestOutlivesStop,
         /// Any subject builds and advances a landing request.
         AnySubjectCarries,
-        /// A gate lands another commit than the exact one of the request.
+        /// For an exact request, a git gate lands a commit other than the requested one.
         GateSwapsTheCommit,
         /// A request gets a second intent while its first one is committed.
         CommittedRequestRetries,
-        /// An entry is frozen before the commit below it has landed.
+        /// A request's intent is frozen before the commit on which it was built has landed.
         UnlandedBaseCounts,
-        /// An entry ends for a failure on a commit that has not landed.
+        /// A request ends for a failure, although it was built on a commit that has not landed.
         BlamedForEarlierEntry,
         /// The approval of a change counts for another change.
         ApprovalCoversAnyChange,
@@ -412,7 +415,7 @@ redlatch_types::planted_bugs! {
         ApprovalOutlivesEpoch,
         /// The approval of a change counts without the confirmations of verifiers.
         ChangeUnconfirmed,
-        /// A review is decided like another intent.
+        /// A review is decided as if it were an ordinary intent.
         ReviewIsDecided,
         /// Work that a person has taken out of the queue lands without persons.
         RemovedWorkLands,
@@ -430,7 +433,7 @@ redlatch_types::planted_bugs! {
         AnyChangeIsHarmless,
         /// A decline ends a request whose landing is committed.
         CommittedReviewIsAnswered,
-        /// A call is frozen although the same one is open, unknown or done.
+        /// A call's intent is frozen although the same call is open, has an unknown outcome, or is done.
         CallRepeats,
         /// A done call counts only as long as its intent is in the state.
         DoneCallIsForgotten,
@@ -438,7 +441,7 @@ redlatch_types::planted_bugs! {
         CallMemoryOverflows,
         /// The verifiers decide a call that asks for a second run.
         GrantDecidesSecondRun,
-        /// The verifiers decide a call that lost leaves may have had.
+        /// The verifiers decide a call that may already have run in leaves that a recovery has lost.
         LostCallsRepeat,
     }
 }

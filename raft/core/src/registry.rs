@@ -5,6 +5,10 @@
 //!                                └─▶ POLICY instead, where the mode allows it and a clause matches
 //! ```
 //!
+//! The *ingress* is the way by which a proposal arrives, such as the command line or a hook. The *variant* is the kind
+//! of authority that decides: persons, the verifiers' quorum, or a policy clause. The journal classifies each proposal
+//! here when it freezes the intent.
+//!
 //! An action without a complete set of effects is refused.
 
 use std::sync::LazyLock;
@@ -16,7 +20,7 @@ use redlatch_types::{Canonical, Digest, Refusal};
 
 use crate::planted::Bug;
 
-/// The classification of an action. The intent freezes it.
+/// The classification of an action. It is fixed when the intent is frozen.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Classification {
     /// The one variant that may decide.
@@ -29,7 +33,7 @@ pub struct Classification {
     pub effects: &'static [Effect],
 }
 
-/// One row: an action, for every way by which it comes in.
+/// The rules for one class of actions. They are the same for every ingress.
 struct Row {
     action: ActionClass,
     tier: Tier,
@@ -44,7 +48,7 @@ struct Row {
 const QUORUM: AuthorityVariant = AuthorityVariant::AgentQuorum;
 const HUMAN: AuthorityVariant = AuthorityVariant::Human;
 
-/// Effects of a change inside the journal. It changes the organism's own records only.
+/// The effects of a change inside the journal, which touches only the organism's own records.
 const GOVERN: &[Effect] = &[Effect::RuntimeStoreWrite, Effect::CoordinationRecord, Effect::SovereignMutation];
 const LAND: &[Effect] =
     &[Effect::RuntimeStoreWrite, Effect::SourceFilesystemWrite, Effect::CoordinationRecord, Effect::SovereignMutation];
@@ -104,7 +108,7 @@ pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 /// journal supports more than the services.
 pub const SERVED_LEVEL: u64 = redlatch_types::limits::TEAM_LEVEL;
 
-/// Whether a mode allows a variant to decide an action. Otherwise the command is refused with
+/// Whether a mode allows a variant to decide an action. If it does not, the command is refused with
 /// `wrong_variant`.
 pub fn mode_allows(mode: Mode, action: ActionClass, variant: AuthorityVariant) -> bool {
     match (mode, variant) {
@@ -142,7 +146,7 @@ fn ingress_allows(ingress: Ingress, action: ActionClass) -> bool {
 /// Classifies a payload that comes in by `ingress` in `mode`, under the constitution's clauses.
 ///
 /// # Errors
-/// [`Refusal::UnknownAction`] if the registry has no row for this action and way.
+/// [`Refusal::UnknownAction`] if the registry has no row for this action, or if the ingress does not allow it.
 /// [`Refusal::FeatureLevel`] if the organism's level is below the row's level.
 pub fn classify(
     ingress: Ingress,
@@ -165,18 +169,18 @@ pub fn classify(
         Mode::PolicyAutonomous => row.autonomous[0],
         Mode::FullAutonomy => row.autonomous[1],
     };
-    let policy = default_variant == QUORUM
+    let policy_decides = default_variant == QUORUM
         && mode_allows(mode, action, AuthorityVariant::Policy)
         && matching_clauses(clauses, payload, row.risk).next().is_some();
     Ok(Classification {
-        variant: if policy { AuthorityVariant::Policy } else { default_variant },
+        variant: if policy_decides { AuthorityVariant::Policy } else { default_variant },
         tier: tier_with_parts(row, payload),
         risk: row.risk,
         effects: row.effects,
     })
 }
 
-/// The highest tier among an action and its parts.
+/// The highest tier among an action and its parts: the other actions that it bundles.
 fn tier_with_parts(row: &Row, payload: &ActionPayload) -> Tier {
     let parts = payload.parts();
     let rows = ROWS.iter().filter(|it| parts.iter().any(|part| part.class() == it.action));
@@ -199,7 +203,7 @@ pub fn matching_clauses<'a>(
 
 /// Digest over every row, in order. Intents and constitutions name it.
 pub fn registry_digest() -> Digest {
-    // The rows are constants, and every frozen intent names their digest.
+    // Compute the digest only once: the rows are constants, and every frozen intent needs it.
     static DIGEST: LazyLock<Digest> = LazyLock::new(|| {
         let mut bytes = Vec::new();
         for row in ROWS {
@@ -213,8 +217,8 @@ pub fn registry_digest() -> Digest {
 
 impl Classification {
     /// The classification for a proposal without a grant. Persons then decide changes of the
-    /// organism, in every mode. Otherwise the organism could not leave a mode in which the quorum
-    /// governs, once no subject holds a grant for it.
+    /// organism, in every mode. Otherwise the organism would be stuck in a mode in which the quorum governs, once no
+    /// subject holds a grant to change the mode.
     #[must_use]
     pub fn without_grant(self, action: ActionClass) -> Classification {
         if action.is_operational() {

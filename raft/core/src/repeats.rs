@@ -1,4 +1,8 @@
-//! Refuses repeated calls, and tells persons of those that they decide. docs/ARCHITECTURE.md has the rules.
+//! Keeps a guarded call from running twice by accident. docs/ARCHITECTURE.md has the rules.
+//!
+//! Each call carries a *rule*, which says when two calls are the same, and for how long (its *window*) a done call may
+//! not be repeated. FREEZE refuses a forbidden repeat. If persons decide a possible repeat, the intent gets a note that
+//! warns them. The state's *memory* keeps each done call until its window has passed.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
@@ -12,7 +16,8 @@ use crate::authority::{Authority, EffectStage, Intent, IntentStage, TransactionS
 use crate::guard::require;
 use crate::planted::Bug;
 
-/// How far an earlier call is. The greatest value matters most to a caller.
+/// How far an earlier call has got. The variants are ordered by importance: if several earlier calls match, the one
+/// with the greatest stage is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallStage {
     /// It was done at this state time.
@@ -33,7 +38,8 @@ pub struct EarlierCall {
 }
 
 impl Authority {
-    /// The call that `payload` would repeat by its own rule. Without a time in that rule, the last day counts.
+    /// The earlier call that `payload` would repeat, by the rule in `payload`. If that rule has no window, a done call
+    /// counts for one day.
     pub fn earlier_call(&self, payload: &CallPayload) -> Option<EarlierCall> {
         let rule = payload.call.repeat_rule();
         let window = rule.window_ms().unwrap_or(COMPENSATION_WINDOW_MS);
@@ -49,7 +55,7 @@ impl Authority {
         live.chain(remembered).filter(counts).max()
     }
 
-    /// `None` if the call has left no effect, and never will.
+    /// The stage of the call in this intent. `None` if the call has left no effect, and never will.
     fn call_stage(&self, live: &Intent) -> Option<CallStage> {
         if let IntentStage::InTransaction(id) = &live.stage
             && let TransactionStage::Committed(_, effect) = &self.transactions.get(id)?.stage
@@ -63,7 +69,8 @@ impl Authority {
                 EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => None,
             };
         }
-        // Epochs and versions only grow, so an intent that is behind one of them is void for good.
+        // The intent is not committed. It can still run only if its epoch and its resource's version are current. Both
+        // only grow, so an intent that has fallen behind is void for good.
         let intent = &live.intent;
         let version = self.resources.get(&intent.payload.resource().id()).map_or(0, |it| it.store_version);
         let is_current = intent.autonomy_epoch == self.governance.as_ref()?.epoch.autonomy_epoch;
@@ -79,22 +86,24 @@ pub(crate) struct Warning {
     pub(crate) note: (Name, OldTestsV1),
 }
 
-/// Refuses a call that its rule forbids, or that the memory has no room for.
+/// Refuses a call that its rule forbids, or that the memory has no room for. Returns a warning if the call is allowed
+/// but may be a repeat, and `None` if there is nothing to warn of.
 pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<Warning>, Refusal> {
     let Some(payload) = proposal.payload.call().filter(|it| state.feature_level() >= TEAM_LEVEL && it.is_valid())
     else {
         return Ok(None);
     };
     let rule = payload.call.repeat_rule();
-    let is_again = payload.call.is_again();
-    if rule == RepeatRule::Repeatable && !is_again {
+    let asks_second_run = payload.call.is_again();
+    if rule == RepeatRule::Repeatable && !asks_second_run {
         return Ok(None);
     }
     let earlier = state.earlier_call(payload);
     if rule.window_ms().is_some() {
-        require(earlier.is_none() || is_again, Refusal::RepeatedCall, Bug::CallRepeats)?;
+        require(earlier.is_none() || asks_second_run, Refusal::RepeatedCall, Bug::CallRepeats)?;
         require(has_room(state), Refusal::LimitExceeded, Bug::CallMemoryOverflows)?;
     }
+    // The same call may have been done in leaves that a recovery has lost. That doubt lasts for one window.
     let doubtful_until = state.calls.lost_until.zip(rule.window_ms()).map(|(at, window)| at.saturating_add(window));
     let may_be_lost = doubtful_until.is_some_and(|it| state.clock.state_time < it);
     let fact = match earlier {
@@ -104,13 +113,13 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
             CallStage::Unknown => format!("the same call has an unknown outcome, as intent {intent}"),
         },
         None if may_be_lost => "a recovery has lost leaves, so check that the same call was not done before".to_owned(),
-        None if is_again => "the journal remembers no first run".to_owned(),
+        None if asks_second_run => "the journal remembers no first run".to_owned(),
         None => return Ok(None),
     };
-    let text = if is_again { format!("the proposer asks for a second run; {fact}") } else { fact };
+    let text = if asks_second_run { format!("the proposer asks for a second run; {fact}") } else { fact };
     let note = LandingNote::new(NoteKind::Repeat, &text, None).entry(&proposal.evidence);
     let needs_persons =
-        (is_again && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
+        (asks_second_run && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
     Ok(Some(Warning { needs_persons, note: (payload.call.action.clone(), note) }))
 }
 
@@ -123,7 +132,7 @@ fn has_room(state: &Authority) -> bool {
     state.calls.done.len() + unfinished.count() < CALLS_REMEMBERED_MAX
 }
 
-/// Remembers an intent that is done now, if it is a call whose rule refuses repeats.
+/// Adds an intent that has just been done to the memory, if the intent is a call whose rule has a window.
 pub(crate) fn done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let payload = state.intents.get(intent)?.intent.payload.call()?;
     let rule = payload.call.repeat_rule();
@@ -135,14 +144,16 @@ pub(crate) fn done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     Some(())
 }
 
-/// Notes that a recovery has lost leaves. State time is still that of the backup, so the next tick dates the loss.
+/// Notes that a recovery has lost leaves. The state time is still that of the backup, which is too early. So this
+/// stores `u64::MAX`, and the next tick replaces that by the current time.
 pub(crate) fn leaves_lost(state: &mut Authority) {
     if state.feature_level() >= TEAM_LEVEL {
         state.calls.lost_until = Some(u64::MAX);
     }
 }
 
-/// Forgets what no rule can ask for any more.
+/// Runs on each tick. Forgets the done calls whose window has passed. Also dates a new loss of leaves, and forgets a
+/// loss that is older than the longest possible window.
 pub(crate) fn ticked(state: &mut Authority) {
     let now = state.clock.state_time;
     let memory = &mut state.calls;

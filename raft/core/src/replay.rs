@@ -6,13 +6,13 @@
 //!                                                                      └─ State ◀─┘ evolve
 //! ```
 //!
-//! An event contains what was signed for it, so the command can be rebuilt. The replay decides it
-//! again and compares the events. Some events follow from the state without a command, and it
-//! checks that the state leads to them.
+//! An event contains what was signed for it, so the command can be rebuilt. The replay decides that command again, and
+//! compares the resulting events with the leaves. Some events have no command. For those, the replay checks that they
+//! follow from the state.
 //!
-//! Leaves do not show where a Raft entry ends, and not which refused or repeated commands it had.
-//! So the replay does not notice two steps in one entry, a missing line about a refused command, or
-//! a due step of a mission or request that is missing.
+//! Leaves do not show where a Raft entry ends, nor which refused or repeated commands the entry had. So the replay
+//! cannot notice three faults: two steps in one entry, a missing leaf about a refused command, and a missing step that
+//! was due for a mission or request.
 //!
 //! A replay needs no more memory than a node. It does not check the tree's head against any
 //! signature: the caller compares [`State::head`] with a signed one.
@@ -46,7 +46,7 @@ pub enum LeafFault {
     /// A signature or a signed record in it is not valid.
     #[error("its evidence is not valid: {0}")]
     BadEvidence(Refusal),
-    /// The command that it answers is refused at this position.
+    /// The command behind the leaf is refused at this position.
     #[error("the journal refuses it here: {0}")]
     Refused(Refusal),
     /// The command leads to another event. Contains the name of that event.
@@ -68,14 +68,15 @@ pub struct CheckedLeaf {
     cause: Cause<Command>,
 }
 
-/// What leads to an event, unless an earlier event of the same command does.
+/// What causes an event. The replay uses the cause only if it does not already expect the event as a further result of
+/// the previous command.
 #[derive(Clone, Debug)]
 enum Cause<C> {
     /// This command.
     Command(C),
     /// The state. The leaves do not contain a command for it.
     State(Derived),
-    /// Nothing. The event only follows the first event of a command.
+    /// No cause of its own. This kind of event is never the first event of a command, and only follows another event.
     EarlierEvent,
 }
 
@@ -114,7 +115,7 @@ pub struct Replay {
     state: State,
     /// The events that must follow now.
     expected: VecDeque<Event>,
-    /// Events of the last command. More events can follow from them.
+    /// Applied events whose consequences for missions are not in `expected` yet.
     decided: VecDeque<Event>,
 }
 
@@ -174,13 +175,15 @@ impl Replay {
         if let Command::RootAct(act) = &command
             && act.record().recovery_optional.is_some()
         {
+            // A recovery is no ordinary command: it also depends on the tree of the leaves so far.
             let begun = recovery::begin(state, self.state.kept(), act);
             return begun.map(|(events, _)| events).map_err(LeafFault::Refused);
         }
         if let Command::AuthorizeHuman(submitted) = &mut command
             && state.records_approvals()
         {
-            // The journal has recorded the approvals, so the command brought none.
+            // The event lists the approvals. But at this feature level earlier leaves have recorded them, so the
+            // original command contained no approvals.
             submitted.approvals.clear();
         }
         let outcome = decide(state, &command);
@@ -190,7 +193,8 @@ impl Replay {
         }
     }
 
-    /// The event in place of `event` that follows from the state alone, if there is one.
+    /// Returns the event of this kind that follows from the state alone, or `None` if no such event is due. The caller
+    /// compares the result with `event`.
     fn due(&mut self, derived: Derived, event: &Event) -> Option<Event> {
         let state = &mut self.state.authority;
         let is_due = match derived {
@@ -202,7 +206,7 @@ impl Replay {
             Derived::MissionStep => {
                 let next = mission::due(state);
                 return next.or_else(|| {
-                    // The step is the first one of another entry.
+                    // No step is due in this entry. The leaf may begin the next entry, so try again as if it did.
                     state.stepped.clear();
                     mission::due(state)
                 });
@@ -217,7 +221,7 @@ impl Replay {
         is_due.then(|| event.clone())
     }
 
-    /// Once all events of a command are applied, missions may change because of them.
+    /// Once all events of a command are applied, expects the events of missions that follow from them.
     fn expect_consequences(&mut self) {
         while self.expected.is_empty()
             && let Some(event) = self.decided.pop_front()
@@ -241,14 +245,15 @@ pub fn decide_again(leaves: &[Vec<u8>]) -> Result<State, (usize, LeafFault)> {
     replay.finish().map_err(|fault| (leaves.len(), fault))
 }
 
-/// Whether the journal writes a line about another refused command of this subject.
+/// Whether the journal would write a leaf about a refused command of this subject now. The subject must be enrolled,
+/// and must not have reached its limit of such leaves for this tick.
 fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
     let governance = state.governance.as_ref();
     let written = state.audits.get(subject).copied().unwrap_or(0);
     governance.is_some_and(|it| it.enrolled(subject).is_some()) && written < AUDITS_PER_SUBJECT_AND_TICK_MAX
 }
 
-/// The command that begins with this event, or its other cause.
+/// Returns the cause of an event. If the event is the first event of a command, this rebuilds that command.
 fn cause_of(event: &Event) -> Cause<RawCommand> {
     Cause::Command(match event {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
@@ -323,7 +328,7 @@ fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, by: &Origination) -> 
     kind(by.envelope.clone(), by.payload.clone())
 }
 
-/// The entry that a state root names. The leaf does not contain the leader.
+/// The entry that a state root names. The leaf does not contain the leader, so 0 is a placeholder.
 fn entry_of(root: &StateRootV1) -> EntryId {
     EntryId { term: root.term, leader: 0, index: root.index }
 }
@@ -340,7 +345,7 @@ fn authorization_of(body: &Authorized) -> RawCommand {
             decision: basis.decision.clone(),
         })),
         Basis::Human(_, approvals) => {
-            // The event has them in the order of the persons, and the command by challenge.
+            // The event sorts the approvals by person, but the command sorts them by challenge.
             let mut approvals = approvals.clone();
             approvals.sort_by_key(|approval| approval.challenge_id);
             let confirmations = body.confirmations.clone();

@@ -1,7 +1,7 @@
-//! Digests of the rules in force. Every frozen intent names them, and the rules seldom change.
+//! Caches the digests of the rules in force. Every frozen intent names these digests, and the rules seldom change.
 //!
-//! Each thread remembers the last rules together with their digests. It compares the whole rules
-//! and no version number, so changed rules never get an old digest.
+//! Each thread remembers the last rules together with their digests. The cache compares the rules themselves, and not a
+//! version number, so changed rules never get an old digest.
 
 use std::cell::RefCell;
 

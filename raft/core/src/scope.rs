@@ -4,6 +4,10 @@
 //!   command ─acts_of─▶ acts ─reach─▶ places and parties ◀─ the scopes of latches and grounds
 //! ```
 //!
+//! An *act* is anything that a command does and that a stop can forbid. Its *reach* is everything that the act
+//! involves, such as realms, missions and parties. A stop covers the act if the stop's scope names one of those.
+//! A *latch* is a stop that is not complete yet, and a *ground* is a stop that lasts until persons reset it.
+//!
 //! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
 //! until `main_act` says what it does. A command without an act only records, declines or stops something.
 
@@ -40,7 +44,7 @@ pub enum Act<'a> {
     Request(&'a SubjectId, &'a LandingRequestV1, Option<&'a SovereignActionIntentV1>),
     /// The build of a release: its terms, its agent, and the subject that orders or reports it.
     Build(&'a ReleaseTermsV1, &'a SubjectId, &'a SubjectId),
-    /// This party's measurement, its request for one, or its receipt.
+    /// This party's measurement, its request for a measurement, or its receipt for a policy's decision.
     Statement(&'a SubjectId),
     /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
     Consent(&'a SubjectId, Option<&'a SovereignActionIntentV1>),
@@ -53,6 +57,7 @@ impl Authority {
         let only = |party: &SubjectId| Reach { parties: vec![party.clone()], ..Reach::default() };
         let mut reach = match act {
             Act::Intent(live) => self.reach_of_intent(live, level),
+            // The fence refuses this act under every stop, so it needs no reach.
             Act::Organism => Reach::default(),
             Act::Proof(number, _) if Bug::StoppedRunnerProves.planted() => self.reach_of_mission(number, level),
             Act::Mission(number, party) | Act::Proof(number, party) => {
@@ -80,6 +85,7 @@ impl Authority {
             }
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
+                // An exempt yes has an empty reach, so it counts even from a stopped person.
                 let is_exempt = !has_scope_level
                     || intent.is_some_and(|it| needs_stopped_persons(self, it))
                     || Bug::StoppedPersonDecides.planted();
@@ -87,10 +93,11 @@ impl Authority {
             }
         };
         if let Some(governance) = self.governance.as_ref().filter(|_| has_scope_level) {
-            // A stop of a person covers that person's own clients. Their agents are subjects of their own.
+            // A stop of a person also covers the clients through which that person acts as a human or an operator. So
+            // add the person behind each such client. The stop does not cover the person's agents.
             let clients = reach.parties.iter().filter_map(|it| governance.subjects.get(it));
-            let own = clients.filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
-            let persons = Vec::from_iter(own.map(|it| it.person().clone()));
+            let personal_clients = clients.filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+            let persons = Vec::from_iter(personal_clients.map(|it| it.person().clone()));
             reach.parties.extend(persons);
         }
         reach
@@ -110,8 +117,8 @@ impl Authority {
         let number = intent.mission_id_optional.as_ref().and_then(|it| it.number());
         if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
             let run = mission.open_run().into_iter();
-            let crew = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
-            reach.listed.extend(crew.chain(&mission.work.principal).cloned());
+            let reviewer_and_worker = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
+            reach.listed.extend(reviewer_and_worker.chain(&mission.work.principal).cloned());
             reach.add(self.reach_of_mission(number, level));
         }
         if Bug::SubjectUnfenced.planted() {
@@ -120,7 +127,8 @@ impl Authority {
         reach
     }
 
-    /// The state keeps no place for a single step. So every place of the brief counts for all steps.
+    /// The reach of a mission. The state does not record which place each step uses, so every place in the brief counts
+    /// for all steps.
     fn reach_of_mission<'a>(&self, number: MissionNumber, level: u64) -> Reach<'a> {
         let mut reach = Reach { missions: vec![number.id()], ..Reach::default() };
         if let Some(mission) = self.mission(number).filter(|_| level >= SCOPE_LEVEL) {
@@ -140,6 +148,7 @@ impl Authority {
 pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act<'a>> {
     let mut acts = Vec::from_iter(main_act(state, command));
     if let Command::AuthorizePolicy(it) = command {
+        // A policy relies on runners' receipts, so a stop of one of those runners also blocks the decision.
         let runners = it.receipts.iter().filter_map(|receipt| signer(state, receipt.key()));
         acts.extend(runners.map(Act::Statement));
     }
@@ -155,6 +164,7 @@ fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<Act<'a>> {
     state.intents.get(&binding.intent_digest).map(Act::Intent)
 }
 
+/// The act that a command performs. `None` if no stop forbids the command.
 fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
     let signer = |key: &PublicKey| signer(state, key);
     let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);
@@ -186,7 +196,8 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
         Command::AnswerMission(it) => act_of_answer(state, &it.record),
         Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
         Command::Queue(it) => act_in_queue(state, &it.payload, signer(it.envelope.key())?),
-        // A frozen intent and a challenge permit nothing. Without them no person could propose a reset, or decline.
+        // A frozen intent and a challenge permit nothing. They must stay possible during a stop, or no person could
+        // propose a reset, or decline.
         Command::FreezeIntent(_) | Command::OpenChallenge(_) => None,
         // These say no, or report what has happened.
         Command::RecordDecline(_)
@@ -244,9 +255,10 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: 
         return None;
     }
     let number = command.mission;
-    let work = || Some(Act::Run(number, state.mission(number).and_then(Mission::repository_of_work)?, caller));
+    let act_in_run = || Some(Act::Run(number, state.mission(number).and_then(Mission::repository_of_work)?, caller));
     match &command.act {
         MissionActV1::Spend(..) | MissionActV1::Complete(_) => Some(Act::Mission(number, caller)),
+        // Founders and operators may take a stopped mission from its agent, so only a stop of the caller counts here.
         MissionActV1::Assign(_) => Some(Act::Consent(caller, None)),
         MissionActV1::Run(_, act) => match &**act {
             RunActV1::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
@@ -256,8 +268,9 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: 
             | RunActV1::TakeOver(_)
             | RunActV1::Seal(_)
             | RunActV1::Reveal(..)
-            | RunActV1::Choose(_) => work(),
-            RunActV1::Reserve(_) => work().or(Some(Act::Mission(number, caller))),
+            | RunActV1::Choose(_) => act_in_run(),
+            // A program can also reserve without a run or panel, for example in the review of a release.
+            RunActV1::Reserve(_) => act_in_run().or(Some(Act::Mission(number, caller))),
             RunActV1::Ready => Some(Act::Mission(number, caller)),
             RunActV1::Fail(..)
             | RunActV1::Unready(_)

@@ -1,14 +1,19 @@
-//! `State`: the authority together with the log, and how one Raft entry is applied.
+//! Defines `State`, which every node replicates, and applies one Raft entry to it. The state has two parts:
+//! the *authority*, which is all that `decide` sees, and the *log*.
 //!
 //! ```text
 //!   entry ──▶ clear stepped ──▶ for each command: admit ▸ decide ▸ evolve ▸ leaf ▸ missions
 //!         └──▶ StateRoot leaf, if the entry crosses a boundary or asks for one
 //! ```
 //!
-//! `stepped` lists the intents and missions that made a step in the current entry, because each of
-//! their steps needs an entry of its own. After each command the missions make the steps that are
-//! due. `decide` sees only the authority. The log holds the frontier of the Merkle tree and the id
-//! of the last entry. The caller stores the leaves, the tree nodes and the archive index.
+//! `stepped` lists the intents and missions that made a step in the current entry, because each of their steps needs an
+//! entry of its own. After each command, the missions make the steps that are due.
+//!
+//! The log holds the id of the last entry, and the *frontier* of the Merkle tree: the few hashes that are needed to
+//! append a leaf. The caller stores the leaves, the tree nodes and the archive index.
+//!
+//! A `StateRoot` leaf records the digest of the authority. It ends an entry in which a command asks for a checkpoint,
+//! or in which the number of leaves reaches a multiple of `STATE_ROOT_EVERY_LEAVES`.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Event, StateRootV1};
@@ -91,7 +96,7 @@ pub struct Applied {
     pub nodes: Vec<(NodeIndex, Digest)>,
     /// New rows of the archive index: key and leaf position.
     pub index: Vec<(IndexKey, u64)>,
-    /// The head that nodes must sign after this entry. `None` if they sign none.
+    /// The head that nodes must sign after this entry. `None` if no event of the entry needs a signed head.
     pub head: Option<TreeHead>,
     /// The last event, if it is a `StateRoot`. A snapshot can be taken only at such a leaf.
     pub state_root: Option<Event>,
@@ -125,17 +130,17 @@ impl State {
     pub fn apply_admitted(&mut self, at: EntryId, admitted: &[Result<Command, Refusal>]) -> Applied {
         let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
         self.authority.stepped.clear();
-        let mut checkpoint = false;
+        let mut asks_for_checkpoint = false;
         for command in admitted {
             let outcome = match command {
                 Ok(command) => decide(&self.authority, command),
                 Err(refusal) => Outcome { events: Vec::new(), reply: Err(*refusal) },
             };
-            checkpoint |= outcome.reply == Ok(Accepted::Checkpointed);
+            asks_for_checkpoint |= outcome.reply == Ok(Accepted::Checkpointed);
             self.carry_out(outcome, &mut applied);
         }
         self.log.last = at;
-        if checkpoint || self.needs_state_root(applied.first_leaf) {
+        if asks_for_checkpoint || self.needs_state_root(applied.first_leaf) {
             self.append_state_root(&mut applied);
         }
         if applied.events().any(Event::needs_head) {
@@ -161,19 +166,19 @@ impl State {
         Ok(applied)
     }
 
-    /// Size and root of the leaves so far, as a recovery names them.
+    /// Size and root of the leaves so far, in the form in which a recovery names the leaves that it keeps.
     pub fn kept(&self) -> JournalHeadV1 {
         JournalHeadV1 { size: self.log.frontier.size(), root: self.log.frontier.root() }
     }
 
-    /// The highest number of any kind that the leaves so far have issued. The numbers of a new
-    /// history go on after a higher one. 0 before genesis.
+    /// The highest number of any kind that the leaves so far have issued. It is 0 before genesis. After a recovery, the
+    /// new history continues its numbering above this number.
     pub fn highest_number(&self) -> u64 {
         let governance = self.authority.governance.as_ref();
         governance.map_or(0, |it| recovery::highest_number(&self.authority, it))
     }
 
-    /// Applies one stored leaf, as a replay does. Position and tree move as in `apply`.
+    /// Applies one stored leaf, as a replay does. The tree grows by that leaf, as it does in `apply`.
     ///
     /// # Errors
     /// [`NotCanonical`] if the bytes are not an event. The state is then unchanged.
@@ -186,8 +191,7 @@ impl State {
     /// Applies a stored leaf that is decoded already.
     pub(crate) fn replay_event(&mut self, event: &Event, leaf: &[u8]) {
         evolve(&mut self.authority, event);
-        // Leaves do not show where an entry ends. The steps of an entry matter only within that
-        // entry.
+        // Leaves do not show where an entry ends. `stepped` matters only within an entry, so clear it after each leaf.
         self.authority.stepped.clear();
         self.log.frontier.append(merkle::leaf_hash(leaf), &mut Vec::new());
     }
@@ -233,7 +237,7 @@ impl State {
         State::from_canonical(bytes)
     }
 
-    /// Applies a decision, and the steps of missions that follow from it.
+    /// Applies the events of a decision, and then the events of missions and requests that follow without a command.
     fn carry_out(&mut self, mut outcome: Outcome, applied: &mut Applied) {
         for event in &outcome.events {
             evolve(&mut self.authority, event);
@@ -282,13 +286,14 @@ impl State {
         applied.authority = authority;
     }
 
+    /// Whether the tree has reached a new multiple of `STATE_ROOT_EVERY_LEAVES` since it had `before` leaves.
     fn needs_state_root(&self, before: u64) -> bool {
         let after = self.log.frontier.size();
         before / STATE_ROOT_EVERY_LEAVES != after / STATE_ROOT_EVERY_LEAVES
     }
 
     /// The `StateRoot` record for this position. `authority_digest` covers the authority with an
-    /// empty `stepped`, because the next entry and a snapshot start from that.
+    /// empty `stepped`, because the next entry and a snapshot both start with an empty `stepped`.
     pub(crate) fn state_root(&self, at: EntryId, authority_digest: Digest) -> StateRootV1 {
         StateRootV1 {
             authority_digest,

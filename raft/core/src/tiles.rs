@@ -7,11 +7,14 @@
 //!                    └──▶ tile/1/004.p/44    the roots of 44 such tiles
 //! ```
 //!
-//! A full tile never changes. The last tile of a row is partial until it is full. Its path contains
-//! its width, so the tile of a larger tree is another file.
+//! A *tile* is a file with up to 256 hashes, and a *bundle* is a file with up to 256 leaves. The tiles form *rows*: row
+//! 0 has the hashes of the leaves, and each higher row has the roots of the full tiles below it.
+//!
+//! A full tile never changes. The last tile of a row is partial until it is full. The path of a partial tile contains
+//! its width, so the same tile in a larger tree is a different file.
 //!
 //! C2SP gives each leaf two bytes for its length, so a leaf has at most 65,535 bytes. Some leaves of
-//! redlatch are longer. The bundle of such a leaf is below `tile/large/`, and has four bytes for
+//! redlatch are longer. A bundle with such a leaf is stored under `tile/large/`, and has four bytes for
 //! each length. The hashes have the same layout for all leaves.
 
 use std::fmt;
@@ -93,14 +96,14 @@ impl Tile {
     /// # Errors
     /// [`BadTile`] if the file does not have exactly the bundle's leaves.
     pub fn read_leaves<'a>(&self, bytes: &'a [u8]) -> Result<Vec<&'a [u8]>, BadTile> {
-        let prefix = match self.content {
+        let prefix_len = match self.content {
             Content::LongLeaves => 4,
             Content::Leaves | Content::Hashes(_) => 2,
         };
         let mut leaves = Vec::new();
         let mut rest = bytes;
         while !rest.is_empty() {
-            let (length, after) = rest.split_at_checked(prefix).ok_or(BadTile::CutOff)?;
+            let (length, after) = rest.split_at_checked(prefix_len).ok_or(BadTile::CutOff)?;
             let length = length.iter().fold(0, |length, byte| (length << 8) | usize::from(*byte));
             let (leaf, after) = after.split_at_checked(length).ok_or(BadTile::CutOff)?;
             leaves.push(leaf);
@@ -126,10 +129,10 @@ impl fmt::Display for Tile {
         }
         // Three digits at a time. All parts but the last begin with an `x`.
         let mut parts = vec![self.index % 1000];
-        let mut left = self.index / 1000;
-        while left > 0 {
-            parts.push(left % 1000);
-            left /= 1000;
+        let mut higher_digits = self.index / 1000;
+        while higher_digits > 0 {
+            parts.push(higher_digits % 1000);
+            higher_digits /= 1000;
         }
         for part in parts.iter().skip(1).rev() {
             write!(f, "x{part:03}/")?;
@@ -142,14 +145,13 @@ impl fmt::Display for Tile {
     }
 }
 
-/// The bundles that a journal of `size` leaves has, and one of `before` leaves does not have. Those
-/// with a long leaf are [`Content::LongLeaves`] instead.
+/// The bundles that are new when the journal grows from `before` to `size` leaves. All are returned with the content
+/// `Leaves`. The file of a bundle with a long leaf has [`Content::LongLeaves`] instead.
 pub fn bundles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
     new_in_row(Content::Leaves, before, size)
 }
 
-/// The tiles of hashes that a journal of `size` leaves has, and one of `before` leaves does not
-/// have.
+/// The tiles of hashes that are new when the journal grows from `before` to `size` leaves.
 pub fn hash_tiles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
     (0..ROWS).flat_map(move |row| {
         let before = row_len(row, before);
@@ -172,6 +174,7 @@ fn row_len(row: u8, size: u64) -> u64 {
     size >> (TILE_HEIGHT * row)
 }
 
+/// The tiles that are new when one row grows from `before` to `len` elements. A partial tile that grows counts as new.
 fn new_in_row(content: Content, before: u64, len: u64) -> impl Iterator<Item = Tile> {
     let end = len.div_ceil(TILE_WIDTH);
     let first = if before < len { before / TILE_WIDTH } else { end };
@@ -186,20 +189,23 @@ pub fn hashes_to_bytes(hashes: &[Digest]) -> Vec<u8> {
 /// The file of a bundle, and its content: [`Content::LongLeaves`] if a leaf needs it.
 pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
     let is_long = |leaf: &Vec<u8>| u16::try_from(leaf.len()).is_err();
-    let (content, prefix) = if leaves.iter().any(is_long) { (Content::LongLeaves, 4) } else { (Content::Leaves, 2) };
+    let (content, prefix_len) =
+        if leaves.iter().any(is_long) { (Content::LongLeaves, 4) } else { (Content::Leaves, 2) };
     let mut bytes = Vec::new();
     for leaf in leaves {
         let length = u32::try_from(leaf.len()).expect("a leaf has less than 4 GiB");
-        bytes.extend_from_slice(&length.to_be_bytes()[4 - prefix..]);
+        bytes.extend_from_slice(&length.to_be_bytes()[4 - prefix_len..]);
         bytes.extend_from_slice(leaf);
     }
     (content, bytes)
 }
 
 /// The hash of a complete subtree, from the tiles of a journal of `size` leaves. `read` yields the
-/// hashes of a tile. With it, [`Frontier::restore`] and the proofs of [`crate::tree`] need nothing
-/// but the files.
+/// hashes of a tile. Returns `None` if a needed tile is missing or too short. With this function, [`Frontier::restore`]
+/// and the proofs of [`crate::tree`] need nothing but the files.
 pub fn stored_hash(size: u64, node: NodeIndex, read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>) -> Option<Digest> {
+    // Tiles store only every eighth level of the tree. So read the node's descendants on the nearest stored level, and
+    // hash them in pairs up to the node.
     let row = node.level / TILE_HEIGHT;
     let height = node.level % TILE_HEIGHT;
     if row >= ROWS {

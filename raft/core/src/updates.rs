@@ -6,6 +6,7 @@ use redlatch_types::{IntentDigest, TransactionId};
 
 use crate::authority::{Authority, FirstOutcome, IntentStage, intent_index};
 
+/// Remembers the reply to a client's command under its event id, so that a repeat of the command gets the same reply.
 pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, accepted: Accepted) {
     state.idempotency.entry(origin.subject_id.clone()).or_default().insert(
         origin.event_id,
@@ -34,7 +35,7 @@ pub(crate) fn end_intent(state: &mut Authority, digest: &IntentDigest) {
     release_challenges(state, digest);
 }
 
-/// Frees the resource, if this transaction reserves it.
+/// Frees the resource of the transaction's intent, if this transaction holds its reservation.
 pub(crate) fn release(state: &mut Authority, id: &TransactionId) {
     let Some(transaction) = state.transactions.get(id) else {
         return;

@@ -1,4 +1,5 @@
-//! Checks a WebAuthn assertion: a person, present and verified, signed one challenge.
+//! Checks a WebAuthn *assertion*: the signed answer of a passkey. A valid assertion shows that a person was present,
+//! was verified by the authenticator, and signed the expected challenge.
 //!
 //! ```text
 //!   clientDataJSON ──json──▶ type, challenge, origin ──┐
@@ -126,7 +127,7 @@ refused! {
     CounterNotGreater "counter_not_greater" "The key's counter did not grow: another copy of it may exist.";
 }
 
-/// Checks that `assertion` answers `challenge` by `credential` (WebAuthn Level 3 §7.2).
+/// Checks that `assertion` answers `challenge`, and was made with `credential` (WebAuthn Level 3 §7.2).
 ///
 /// # Errors
 /// [`AssertionRefused`] with the first rule that fails. The signature is checked before the
@@ -143,7 +144,7 @@ pub fn verify(
 }
 
 /// Checks the parts of authenticator data that [`verify`] ignores. Below feature level 7 an
-/// assertion counts only if they hold: reserved flags are clear, extensions are one canonical CBOR
+/// assertion counts only if these parts are well formed: reserved flags are clear, extensions are one canonical CBOR
 /// map, and nothing else follows.
 pub fn check_ignored_parts(authenticator_data: &[u8]) -> Result<(), AssertionRefused> {
     AuthenticatorData::check_ignored_parts(authenticator_data)
@@ -181,6 +182,7 @@ pub fn check_claims(
     Ok(Verified::of(&data))
 }
 
+/// Checks everything except the signature and the counter, and returns the authenticator's data.
 fn check_statements(
     credential: &Credential<'_>,
     challenge: &Digest,

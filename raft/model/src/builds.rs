@@ -1,4 +1,7 @@
-//! Compares the builds that a node knows of with the lists in the roster.
+//! Compares the running builds of a node and of the verifiers with the roster's lists of approved builds.
+//!
+//! A *build* is the digest of an executable. The kernel's boot policy says whether an unlisted build only raises an
+//! alarm, or is *refused*.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +12,8 @@ use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{EffectState, StatusV1};
 use redlatch_types::{Digest, NodeId, VerifierId};
 
-/// The parties of the roster whose builds are not in their lists. An unreadable build is in no list.
+/// Returns those of this node and the verifiers whose builds are not in the roster's lists. `verifiers` has the build
+/// that each verifier has reported. A build id that cannot be parsed counts as not listed.
 pub fn unlisted(
     authority: &Authority,
     (node, node_build): (NodeId, &str),
@@ -21,14 +25,14 @@ pub fn unlisted(
         return Vec::new();
     }
     let roster = &governance.roster;
-    let own = roster
+    let this_node = roster
         .node(node)
         .and_then(|seat| compare(policy, "node", seat.name.as_str(), node_build, |it| roster.builds.of_node(it)));
-    let others = roster.verifiers.iter().filter_map(|seat| {
+    let of_verifiers = roster.verifiers.iter().filter_map(|seat| {
         let id = &seat.verifier_id;
         compare(policy, "verifier", id.as_str(), verifiers.get(id)?, |it| roster.builds.of_verifier(seat, it))
     });
-    own.into_iter().chain(others).collect()
+    this_node.into_iter().chain(of_verifiers).collect()
 }
 
 /// Whether the boot policy refuses this build of a node.
@@ -37,8 +41,10 @@ pub fn refuses_node(authority: &Authority, build: &str) -> bool {
     authority.governance.as_ref().is_some_and(|it| BootPolicy::of(&it.kernel).refuses(it.roster.builds.of_node(&build)))
 }
 
-/// The status that this build of a node may sign. A refused build confirms no claim, so no executor counts its status as
-/// a permission. It must still answer, because a gate needs statuses to end a claim before a rollback.
+/// Returns the status that this build of a node may sign.
+///
+/// A refused build must not confirm a claim, because an executor would take that as a permission. So `Claimed` becomes
+/// `NotAsked`. The node must still answer, because a gate needs statuses to end a claim before a rollback.
 pub fn signable(authority: &Authority, build: &str, status: StatusV1) -> StatusV1 {
     if status.effect == EffectState::Claimed && refuses_node(authority, build) {
         StatusV1 { effect: EffectState::NotAsked, ..status }
@@ -47,6 +53,8 @@ pub fn signable(authority: &Authority, build: &str, status: StatusV1) -> StatusV
     }
 }
 
+/// Returns the finding about one party's reported build, or `None` if the build is in order. The finding is not certain
+/// if the roster has only the digest of the list, unless the policy refuses the build anyway.
 fn compare(
     policy: BootPolicy,
     role: &str,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, PartyAddresses, Timing};
 
-/// The node's configuration. Relative paths count from the folder of the file.
+/// The node's configuration. Relative paths are relative to the folder of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct NodeConfig {
@@ -30,7 +30,7 @@ pub struct NodeConfig {
     pub peers: BTreeMap<String, String>,
     /// `host:port` of the verifiers, by name. Without them the quorum decides nothing.
     pub verifiers: BTreeMap<String, String>,
-    /// `host:port` of the sentinel. Without it nothing positive is decided.
+    /// `host:port` of the sentinel. Without the sentinel, no action is permitted.
     pub sentinel: String,
     /// The node's three signing keys.
     pub keys: KeyFiles,
@@ -112,9 +112,9 @@ impl From<TimingConfig> for Timing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct DiskConfig {
-    /// Most megabytes. 0: as much as the volume has.
+    /// Size limit of the store, in megabytes. 0: as much as the volume has.
     pub max_mb: u64,
-    /// Operators are warned from this part of it on.
+    /// Operators are warned when the store reaches this percentage of its limit.
     pub alarm_percent: u64,
 }
 

@@ -1,8 +1,9 @@
 //! Says when the journal needs a *tick*, the command that moves state time. The leader ticks by these rules, and the
-//! other nodes judge the leader by them.
+//! other nodes use the same rules to notice a leader that fails to tick.
 //!
-//! A *deadline* is a time at which the same state gets another meaning. A new rule that compares state time with a
-//! stored time needs its deadline here. Otherwise it takes effect only with the next command or test pulse.
+//! A *deadline* is a time at which the rules begin to judge the same state differently, for example because an intent
+//! expires. If you add a rule that compares state time with a stored time, add its deadline here. Otherwise the rule
+//! takes effect only with the next command or test pulse.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Governance, Grant, IntentStage, TransactionStage};
@@ -10,7 +11,8 @@ use redlatch_types::limits::{
     CHECK_TTL_MS, COMPENSATION_WINDOW_MS, PROOF_TEST_AGE_MS_MAX, SAFETY_ATTEMPT_TTL_MS, SCOPE_LEVEL,
 };
 
-/// Whether ticks wait for deadlines. At lower feature levels they are regular while anything is live.
+/// Whether the leader ticks only when a deadline needs it. At lower feature levels, the leader ticks at regular
+/// intervals while anything is live.
 pub fn ticks_on_demand(authority: &Authority) -> bool {
     authority.feature_level() >= SCOPE_LEVEL
 }
@@ -20,8 +22,8 @@ pub fn has_deadlines(authority: &Authority) -> bool {
     !authority.challenges.is_empty() || awaits_commit(authority)
 }
 
-/// Whether a deadline lies after state time and not after `now_ms`. Between a decision and its COMMIT a tick is always
-/// due, so that a permission expires on time.
+/// Whether a tick is due: the clock `now_ms` has reached a deadline that state time has not reached yet. Between a
+/// decision and its COMMIT a tick is always due, so that a permission expires on time.
 pub fn is_tick_due(authority: &Authority, now_ms: u64) -> bool {
     let state_time = authority.clock.state_time;
     let Some(governance) = authority.governance.as_ref() else {
@@ -29,18 +31,22 @@ pub fn is_tick_due(authority: &Authority, now_ms: u64) -> bool {
     };
     let mut deadlines =
         of_actions(authority).chain(of_work(authority)).chain(of_stop_path(authority)).chain(of_rules(governance));
-    // These two values of a grant also change with time alone.
+    // Time alone also changes two values of a grant: its count for today, and whether it is running out. A tick is due
+    // if either value at `now_ms` differs from the value at state time.
     let budget = |it: &Grant, now| (it.committed_today(now), it.grant.is_running_out(it.committed, now));
     awaits_commit(authority)
         || deadlines.any(|it| state_time < it && it <= now_ms)
         || governance.grants.values().any(|it| budget(it, state_time) != budget(it, now_ms.max(state_time)))
 }
 
+/// Whether any intent is decided or prepared, but not committed yet.
 fn awaits_commit(authority: &Authority) -> bool {
     authority.prepared_transactions().next().is_some()
         || authority.unfinished_intents().any(|(_, it)| matches!(it.stage, IntentStage::Authorized(_)))
 }
 
+/// The deadlines of intents, effects and challenges. An effect has up to two: the deadline of its marker, and the end
+/// of the window for which the state keeps a finished transaction.
 fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
     let window_end = |since: u64| Some(since.saturating_add(COMPENSATION_WINDOW_MS));
@@ -61,6 +67,7 @@ fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
         .chain(authority.challenges.values().map(|it| it.expires_at))
 }
 
+/// The deadlines of landing requests, check jobs, measurements, sealed verdicts and missions.
 fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
     let requests = authority.queue.iter().map(|it| it.request.expires_at);
     requests
@@ -70,12 +77,14 @@ fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
         .chain(authority.mission_deadlines())
 }
 
+/// The times at which attempts at a stop expire, and at which the last proof of the stop path becomes too old.
 fn of_stop_path(authority: &Authority) -> impl Iterator<Item = u64> {
     let attempts = authority.pending_latches().filter_map(|it| it.attempt.as_ref());
     let unproven_at = authority.stop_path_proven_at.saturating_add(PROOF_TEST_AGE_MS_MAX + 1);
     attempts.map(|it| it.stored_at.saturating_add(SAFETY_ATTEMPT_TTL_MS)).chain([unproven_at])
 }
 
+/// The times at which admissions, grants, canaries and the constitution end.
 fn of_rules(governance: &Governance) -> impl Iterator<Item = u64> {
     let admissions = governance.subjects.values().filter_map(|it| Some(it.admission_optional.as_ref()?.expires_at));
     admissions

@@ -1,4 +1,8 @@
-//! The view of the state for gates, and for people who ask about repositories.
+//! Answers the questions of executors (git gates and effectors) from a node's state, and those of people who ask about
+//! repositories.
+//!
+//! A git gate stores candidates and evidence under their digests. A digest is *needed* while the journal may still use
+//! it, and the gate asks which digests it can delete.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -16,14 +20,16 @@ const LISTED_MAX: usize = 64;
 /// Most heads in one page, and most digests in one question.
 pub const REFS_MAX: usize = 4_096;
 
-/// What the gate of a repository has to do.
+/// What the gate of a repository has to do: the effects that it must carry out or report, and the stored digests that
+/// are no longer needed. The answer also has a page of the journal's heads, if the request asks for them.
 pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequest) -> v1::GateWorkResponse {
     let epoch = authority.governance.as_ref().map(|it| it.epoch.autonomy_epoch);
-    let open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
+    let list_open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
         let of_realm = open_effects(authority)
             .filter(|(it, ..)| is_wanted(it) && it.payload.resource().realm() == repository.as_str());
         let mut effects: Vec<_> = of_realm.collect();
-        // What a stop has left unclaimed must not keep later effects out of the list.
+        // An unclaimed effect from an earlier epoch, for example from before a stop, can never be claimed. Sort such
+        // effects last, so that they do not keep later effects out of the limited list.
         effects.sort_by_key(|(intent, marker, is_claimed)| {
             let is_left_over = !is_claimed && Some(intent.autonomy_epoch) != epoch;
             (is_left_over, marker.marker)
@@ -47,9 +53,9 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
         .filter(|it| it.feature_level >= FORGE_LEVEL)
         .map(|it| it.constitution.protection_of(repository));
     v1::GateWorkResponse {
-        landings: open(|it| it.payload.land().is_some()),
-        calls: open(|it| it.payload.call().is_some()),
-        promotions: open(|it| it.promoted_manifest().is_some()),
+        landings: list_open(|it| it.payload.land().is_some()),
+        calls: list_open(|it| it.payload.call().is_some()),
+        promotions: list_open(|it| it.promoted_manifest().is_some()),
         heads,
         next_heads,
         unneeded: request.stored.iter().take(REFS_MAX).filter(is_unneeded).cloned().collect(),
@@ -58,7 +64,8 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
     }
 }
 
-/// The open requests of a repository, or of all if the name is empty, each with its next step.
+/// The open requests of a repository, or of all repositories if the name is empty. Each element is the canonical
+/// encoding of an entry and its next step. The list of a build's ancestors is left out.
 pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     let planned = authority.queue_plan(|it| repository.is_empty() || it.repository.as_str() == repository);
     let encoded = planned.into_iter().map(|(entry, step)| {
@@ -71,13 +78,13 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     encoded.collect()
 }
 
-/// The commits, the evidence and the commit messages of the open landing requests.
+/// The digests of the commits, the evidence and the commit messages of the open landing requests.
 fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
     let mut needed = Vec::new();
     for entry in &authority.queue {
         let built = entry.landing();
-        let shown = entry.earlier_review.iter().map(|it| &it.land);
-        needed.extend(shown.chain(&built).chain([&entry.request.land]).map(|it| it.candidate_digest()));
+        let earlier_reviewed = entry.earlier_review.iter().map(|it| &it.land);
+        needed.extend(earlier_reviewed.chain(&built).chain([&entry.request.land]).map(|it| it.candidate_digest()));
         let jobs = authority.checks.values().filter(|it| Some(&it.request.land) == built.as_ref());
         needed.extend(jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())));
         needed.extend(&entry.request.evidence);
@@ -86,7 +93,8 @@ fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
     needed
 }
 
-/// The page of heads after a resource. If the page is full, also returns the id of its last resource.
+/// Returns one page of the repository's heads, beginning after the resource id `after`. Refs that the gate may be
+/// moving are left out. The second value is the `after` for the next page, and is empty unless this page is full.
 fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::RefHead>, Vec<u8>) {
     let after = after.try_into().map(|it| ResourceId(Digest(it)));
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
@@ -105,7 +113,8 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
     (heads, last.map_or(Vec::new(), |it| it.0.0.to_vec()))
 }
 
-/// The committed effects that a gate can claim or has claimed, each with whether it has.
+/// The committed effects that a gate can claim or has claimed. Yields the intent, its marker, and whether the effect is
+/// claimed.
 fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignActionIntentV1, &CommitMarkerV1, bool)> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
@@ -116,8 +125,8 @@ fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignAction
             TransactionStage::Prepared => return None,
         };
         let is_claimed = matches!(effect, EffectStage::Claimed(..));
-        let is_due = *effect == EffectStage::Unclaimed && authority.clock.state_time < marker.effect_deadline;
-        (is_claimed || is_due).then_some((&live.intent, &**marker, is_claimed))
+        let is_claimable = *effect == EffectStage::Unclaimed && authority.clock.state_time < marker.effect_deadline;
+        (is_claimed || is_claimable).then_some((&live.intent, &**marker, is_claimed))
     })
 }
 
@@ -140,8 +149,11 @@ fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
         .collect()
 }
 
-/// What persons need to examine a landing while it can be rolled back, and after a rollback. The state keeps such an
-/// intent for 24 hours. Each ref slows every push, so a candidate counts only if no later landing contains it.
+/// The digests that persons need to examine a landing while it can be rolled back, and after a rollback. The state
+/// keeps such an intent for 24 hours.
+///
+/// The gate keeps each candidate under a ref, and each ref slows every push. So a landed candidate is no longer needed
+/// once the branch has moved on, because the later landing contains it.
 fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> impl Iterator<Item = Digest> {
     let landings = authority.intents.values().filter_map(move |live| {
         let land = live.intent.payload.land();
@@ -180,11 +192,14 @@ pub fn unsettled(authority: &Authority) -> Vec<String> {
     cut_list(texts, LISTED_MAX)
 }
 
-/// What the gates have reported. A move is left out once the journal has another head, as after an adoption.
-/// The repositories share the places for moves, and each has at least two.
+/// The drifts that the gates have reported: refs that have moved without permission, weakened protection, and what a
+/// gate could not check.
+///
+/// A move is left out once the journal's head of that ref has changed, as after an adoption. The repositories share the
+/// limit on listed moves equally, but each may list at least two.
 pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     let with_moves = authority.gates.values().filter(|it| !it.moved.is_empty());
-    let places = (LISTED_MAX / with_moves.count().max(1)).max(2);
+    let moves_per_repository = (LISTED_MAX / with_moves.count().max(1)).max(2);
     let of_gate = |report: &GateReportV1| {
         let moved = report.moved.iter().filter(|it| authority.head_of(&it.resource) == Some(&it.old));
         let moved = moved.map(|it| {
@@ -195,7 +210,7 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
                 commit(&it.new)
             )
         });
-        let mut moved = cut_list(moved, places);
+        let mut moved = cut_list(moved, moves_per_repository);
         if report.moved.len() >= MOVED_REFS_MAX {
             moved.push(format!("more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}"));
         }
@@ -206,7 +221,7 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
             .collect::<Vec<_>>()
     };
     let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
-    // Unknown ones come last.
+    // Drifts of the kind "unknown" come last.
     drifts.sort_by_key(|it| it.kind == "unknown");
     drifts
 }

@@ -6,8 +6,8 @@
 //!   the journal's state ─▶ view ─▶ answers for clients
 //! ```
 //!
-//! This crate must not depend on openraft or RocksDB, because the client library and a laptop's tool use it. It opens no
-//! store and no connection.
+//! This crate must not depend on openraft or RocksDB, because the client library and the command-line tool use it. It
+//! opens no store and no connection.
 
 #![forbid(unsafe_code)]
 

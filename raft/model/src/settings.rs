@@ -48,7 +48,7 @@ pub struct NodeSigningKeys {
 }
 
 impl NodeSigningKeys {
-    /// Whether a roster names these keys for a node.
+    /// Whether these are the keys that the roster lists for `node`.
     #[must_use]
     pub fn are_of(&self, node: &RosterNode) -> bool {
         node.log_key == self.log.public_key()
@@ -66,9 +66,9 @@ impl std::fmt::Debug for NodeSigningKeys {
 /// How much space the store of a node may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskLimits {
-    /// Most bytes for the store. `None`: as much as the volume has.
+    /// Size limit of the store, in bytes. `None`: as much as the volume has.
     pub max_bytes: Option<u64>,
-    /// Operators are warned from this part of the limit on.
+    /// Operators are warned when the store reaches this percentage of the limit.
     pub alarm_percent: u64,
 }
 

@@ -1,7 +1,10 @@
-//! Answers questions about intents, effects and stops from the applied state.
+//! Answers the questions of clients and executors about intents, effects and stops, from a node's applied state.
 //!
 //! An intent is *free* only if no known stop covers it. If the state no longer contains the intent,
 //! every stop counts as covering it.
+//!
+//! A stop passes through three forms. It is a *pending RED* while the node knows of it but the journal does not. It is
+//! a *latch* while the journal carries it out, and then a *ground*, which freezes its scope until persons reset it.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +33,7 @@ pub const INTENTS_MAX: usize = 256;
 /// Most characters of a text about a live intent, so that the answer fits into one message.
 const TEXT_CHARS_MAX: usize = 1024;
 
-/// The stage in the list of intents, if an open intent can never commit.
+/// The stage that the list of intents shows for an open intent that can never commit.
 pub const VOID_STAGE: &str = "void";
 
 /// The question of a status request.
@@ -80,7 +83,8 @@ pub fn status(
     })
 }
 
-/// Whether a stop covers the intent, or anything if `digest` is `None`.
+/// Says which kind of stop covers the intent, or `Free` if no stop does. If `digest` is `None`, or the intent is not in
+/// the state, every stop counts.
 fn scope(
     authority: &Authority,
     governance: &Governance,
@@ -89,12 +93,12 @@ fn scope(
 ) -> ScopeState {
     let intent = digest.and_then(|digest| authority.intents.get(&digest));
     let reach = intent.map(|live| authority.reach(Act::Intent(live), LATEST_LEVEL));
-    let pending = reach.clone().map(Reach::while_pending);
+    let reach_while_pending = reach.clone().map(Reach::while_pending);
     let mut latches = authority.pending_latches();
-    if latches.any(|latch| meets(pending.as_ref(), &latch.receipt.mandate.scopes)) {
+    if latches.any(|latch| meets(reach_while_pending.as_ref(), &latch.receipt.mandate.scopes)) {
         return ScopeState::Latched;
     }
-    if meets(pending.as_ref(), pending_reds) {
+    if meets(reach_while_pending.as_ref(), pending_reds) {
         return ScopeState::RedHeld;
     }
     let waits_for_rollback = match intent {
@@ -112,8 +116,9 @@ fn meets(reach: Option<&Reach<'_>>, scopes: &[RedScope]) -> bool {
     reach.map_or(!scopes.is_empty(), |it| it.meets(scopes))
 }
 
-/// Whether a RED of this scope stops a live intent, a live mission or an enrolled subject. If not, a
-/// RED on a mission or subject stops nothing yet, and a RED on an intent stops everything.
+/// Whether the journal knows what this scope names, such as a live intent, a live mission or an enrolled subject.
+///
+/// A RED on an unknown mission or subject stops nothing yet, and a RED on an unknown intent stops everything.
 pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     let is_enrolled = |subject| {
         let governance = authority.governance.as_ref();
@@ -136,7 +141,7 @@ pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     }
 }
 
-/// The state of the intent's effect, and the number of its commit marker. 0 without a marker.
+/// The state of the intent's effect, and the number of its commit marker. The number is 0 if there is no marker.
 fn effect(authority: &Authority, digest: Option<IntentDigest>) -> (EffectState, MarkerNumber) {
     let no_marker = MarkerNumber(0);
     let Some(digest) = digest else {
@@ -192,15 +197,16 @@ pub fn describe_stops(authority: &Authority) -> Vec<String> {
     lines
 }
 
-/// Number of the latch behind a line of [`describe_stops`]. `None` if another cause has stopped it.
+/// Number of the latch behind a line of [`describe_stops`]. `None` if the line is about a stop that no latch has
+/// caused.
 pub fn latch_of_stop(line: &str) -> Option<u64> {
     let (cause, _) = line.split_once(": ")?;
     let (_, number) = cause.split_once("latch ")?;
     number.split(' ').next()?.parse().ok()
 }
 
-/// Effects that a stop orders to be undone, until a reset ends the stop. For people. Those that are
-/// not done come first, so that a full list shows them.
+/// Describes the ordered rollbacks for people. A rollback is listed until a reset ends its stop. Rollbacks that are not
+/// done come first, so that they are still shown if the list is cut off.
 pub fn describe_rollbacks(authority: &Authority) -> Vec<v1::Rollback> {
     let (done, open): (Vec<_>, Vec<_>) = latest_first(authority).partition(|it| it.is_done());
     let rollbacks = open.into_iter().chain(done).take(ROLLBACKS_MAX);
@@ -243,15 +249,16 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
     })
 }
 
-/// Why an intent that is not committed never will be: a stop covers it, its epoch has ended, or its
-/// resource has a later version. A reset begins a new epoch, so each of these is final.
+/// Returns why an uncommitted intent can never commit, or `None` if no such reason is known. The reason is that a stop
+/// covers the intent, that its epoch has ended, or that its resource has a later version. Even a stop is final for the
+/// intent, because the reset begins a new epoch.
 pub fn void_reason<'a>(
     intent: &SovereignActionIntentV1,
     epoch: &AutonomyEpochV1,
     mut grounds: impl Iterator<Item = &'a Ground>,
     store_version: u64,
 ) -> Option<Refusal> {
-    // The values come from a node that is behind.
+    // The intent is newer than `epoch`. So the arguments come from a node that is behind, and prove nothing.
     if epoch.autonomy_epoch < intent.autonomy_epoch {
         return None;
     }
@@ -272,10 +279,11 @@ pub fn void_reason<'a>(
 pub fn is_void(authority: &Authority, live: &Intent) -> bool {
     let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
-    let is_kept = authority.keeps_review(&live.intent);
+    // A review that was carried into the current epoch is not void just because its own epoch has ended.
+    let is_kept_review = authority.keeps_review(&live.intent);
     let reason = |governance: &Governance| {
         let reason = void_reason(&live.intent, &governance.epoch, authority.grounds.values(), version);
-        if is_kept && reason == Some(Refusal::EpochFenced) { None } else { reason }
+        if is_kept_review && reason == Some(Refusal::EpochFenced) { None } else { reason }
     };
     let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
@@ -301,8 +309,11 @@ pub fn live_intents(
     intents_page(authority, &[], kept_approvers).intents
 }
 
-/// A page of the intents that are not over, the latest freeze first, for people. `kept_approvers`
-/// returns the persons whose approvals this node keeps because the journal does not record them.
+/// A page of the intents that are not over, for people. The most recently frozen intent comes first. `after` is the
+/// `next` of the previous page, or empty for the first page.
+///
+/// At feature levels at which the journal does not record approvals, the node keeps them itself. `kept_approvers` then
+/// returns the persons who have approved an intent.
 pub fn intents_page(
     authority: &Authority,
     after: &[u8],
@@ -333,7 +344,7 @@ fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> 
     persons.into_iter().map(ToString::to_string).collect()
 }
 
-/// A key that sorts the latest freeze first.
+/// A sort key that puts the most recently frozen intent first. It also serves as the cursor between pages.
 fn freeze_order((digest, live): &(&IntentDigest, &Intent)) -> [u8; 40] {
     let mut key = [0; 40];
     // Inverted bits reverse the order.
@@ -371,7 +382,7 @@ fn live_intent(
     })
 }
 
-/// A text with at most this many characters, and `…` in place of the rest.
+/// Cuts a text after `chars_max` characters, and puts `…` in place of the rest.
 pub fn shorten(text: String, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -457,7 +468,8 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
     })
 }
 
-/// Without an evidence rule, a mode needs no evidence, and nothing proves it.
+/// Says which evidence a mode still lacks. The text is empty if the mode is proven. Without an evidence rule, a mode
+/// needs no evidence, but is not proven either, so the text says that the rule is missing.
 fn mode_evidence(authority: &Authority, mode: Mode) -> v1::ModeEvidence {
     let missing = match authority.evidence_rule() {
         Some(_) => authority.lack_of_mode(mode).map(|it| it.to_string()).unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! Where the journal of a store begins: with the genesis, or with the act of the root that began a
+//! Records and reads where the journal of a store begins: with the genesis, or with the act of the root that began a
 //! new history from a backup. [`crate::recovery::seed`] writes the store of such a history.
 //!
 //! | family | key | value | written |
@@ -6,9 +6,9 @@
 //! | `Meta` | `seeding` | digest of the act | first |
 //! | `Meta` | `base` | state after the act, digest of the act, framed | last, replaces `seeding` |
 //!
-//! The Raft log of a new history is empty, and its first entry applies to the base state. A store
-//! with the key `seeding` is incomplete. No node opens it, because it would take it for a journal
-//! that has not begun.
+//! The *base state* is the state after that act. The Raft log of a new history starts empty, and its first entry
+//! applies to the base state. A store with the key `seeding` is incomplete. A node refuses to open such a store,
+//! because the node would otherwise mistake it for a journal that has not begun.
 
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -50,7 +50,7 @@ pub(crate) struct Beginning {
     pub(crate) trust: TrustedRoster,
     /// The state before the first entry of the log.
     pub(crate) state: State,
-    /// Digest of the act that began this history. `None` in the first one.
+    /// Digest of the act that began this history. `None` in the first history, which began with the genesis.
     act: Option<Digest>,
 }
 
@@ -79,12 +79,12 @@ impl Beginning {
         Ok(Beginning { trust: trust_in(genesis, governance)?, act: Some(act), state })
     }
 
-    /// The history for calls between nodes.
+    /// The guard that identifies this history in calls between nodes.
     pub(crate) fn history(&self) -> HistoryGuard {
         HistoryGuard::new(self.trust.policy().origin().history, self.act)
     }
 
-    /// The head over the act that began this history. `None` in the first one.
+    /// The tree head right after the act that began this history, for the node to sign. `None` in the first history.
     pub(crate) fn head(&self) -> Option<UnsignedHead> {
         let head = self.act.map(|_| self.state.head())?;
         Some(UnsignedHead {
@@ -92,7 +92,7 @@ impl Beginning {
             root: head.root,
             state_time_ms: head.state_time_ms,
             has_signing_time: self.state.authority.records_approvals(),
-            // An act of the root is always signed.
+            // The head of an act of the root is never withheld, just like the head of a stop.
             kind: HeadKind::Stop,
         })
     }
@@ -115,13 +115,14 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
     let state = state.map_err(|error| corrupt(engine, &error.to_string()))?;
     let size = state.log.frontier.size();
     let archive = Archive::new(engine.clone());
-    let last = size.saturating_sub(1);
-    if last < archive.moved()? {
-        // The leaf is in the archive folder now. A node must start without its folder.
+    let last_leaf = size.saturating_sub(1);
+    if last_leaf < archive.moved()? {
+        // The leaf has moved to the archive folder. Skip the comparison below, because a node must be able to start
+        // without that folder.
         return Ok(Some((state, record.act)));
     }
-    // The last leaf of the act is a `StateRoot`.
-    let root = archive.leaf(last)?;
+    // The last leaf of the act is a `StateRoot`, which must have the digest of the stored state.
+    let root = archive.leaf(last_leaf)?;
     let root = root.and_then(|leaf| Event::from_canonical(&leaf).ok());
     match root {
         Some(Event::StateRoot(root))

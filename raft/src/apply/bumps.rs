@@ -8,7 +8,7 @@ use redlatch_types::event::Event;
 /// What raises the autonomy epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BumpCause {
-    /// The stop of a latch.
+    /// A stop that a RED has ordered.
     Stop,
     /// A reset.
     Reset,
@@ -38,7 +38,7 @@ impl BumpCause {
 /// entries.
 pub type BumpCounts = [u64; BumpCause::ALL.len()];
 
-/// The counters.
+/// One counter for each cause, in the order of `BumpCause::ALL`.
 #[derive(Debug, Default)]
 pub(crate) struct Bumps([AtomicU64; BumpCause::ALL.len()]);
 
@@ -55,8 +55,9 @@ impl Bumps {
     }
 }
 
-/// The causes of the raised epochs. An epoch is published after the event that caused it, in the
-/// same entry. An act of the root that freezes everything raises the epoch without a separate event.
+/// Returns the cause of each raise among the events of one entry. The event `EpochPublished` does not state its cause,
+/// but follows the causing event in the same entry. An act of the root that freezes everything raises the epoch without
+/// a separate event.
 fn causes<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<BumpCause> {
     let mut latest_cause = BumpCause::Change;
     let mut causes = Vec::new();
@@ -66,6 +67,7 @@ fn causes<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<BumpCause> {
             Event::Activated(..) => latest_cause = BumpCause::Change,
             Event::GroundsReset(_) => latest_cause = BumpCause::Reset,
             Event::EpochPublished(_) => causes.push(latest_cause),
+            // `Some` is the ground of an act that freezes everything.
             Event::RootActed(_, Some(_), _) => causes.push(BumpCause::RootAct),
             _ => {}
         }

@@ -13,6 +13,10 @@
 //! From time to time the journal writes a StateRoot leaf, with the digest of the whole state. Only
 //! such a state can become a snapshot, and only after a majority has signed a tree head with that
 //! leaf. This file judges no command and waits for no peer.
+//!
+//! The *cosigner* signs this node's tree heads, and collects the signatures of the other nodes. A roster *step* is a
+//! change of the roster that still waits for the signatures of the previous roster. With them it becomes a *link* in
+//! the chain of rosters. A *gap* is a range of leaves that the node lacks, because it has installed a snapshot.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -53,7 +57,8 @@ use rebuilt::RebuiltState;
 /// The position up to which this node has applied and written the journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppliedPosition {
-    /// The last entry, blank and membership entries included. The leader is known only for batches.
+    /// The last entry, blank and membership entries included. Its `leader` is known only if the entry is a batch of
+    /// commands, and is 0 otherwise.
     pub entry: Option<EntryId>,
     /// Number of leaves in the journal.
     pub size: u64,
@@ -78,13 +83,15 @@ struct PendingSnapshot {
     leaf: Vec<u8>,
 }
 
+/// What the state machine tracks beside the journal's state, under one lock.
 #[derive(Debug)]
 struct Bookkeeping {
     membership: StoredMembership,
     pending_snapshot: Option<PendingSnapshot>,
-    /// The missing leaves, as recorded on disk. Changes only together with the call that writes it.
+    /// The missing leaves, as recorded on disk. Change this only while holding the lock under which the matching write
+    /// is issued.
     gap: Option<Gap>,
-    /// The last entry of the last received snapshot that this process has written.
+    /// The last log id in the newest snapshot that this process has received from a peer and written.
     received: Option<LogId>,
 }
 
@@ -110,7 +117,7 @@ struct Inner<E> {
     roster: watch::Sender<Arc<RosterV1>>,
     cosigner: Arc<Cosigner<E>>,
     rejoined: Arc<RejoinRecord<E>>,
-    /// Number of leaves under the stored snapshot. 0 without one.
+    /// Number of leaves that the stored snapshot covers. 0 if there is no snapshot.
     snapshot_size: watch::Sender<u64>,
     bumps: Bumps,
 }
@@ -134,7 +141,7 @@ impl<E: Engine> StateMachine<E> {
     ) -> Result<Self, StorageFault> {
         let engine = log_store.engine().clone();
         let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
-        let first = beginning.trust;
+        let first_trust = beginning.trust;
         let snapshot_size = if rebuilt.last.is_some() { rebuilt.state.log.frontier.size() } else { 0 };
         if !Bug::StartFromSnapshot.planted() {
             rebuilt.catch_up(&engine, log_store).await?;
@@ -145,7 +152,7 @@ impl<E: Engine> StateMachine<E> {
         let RebuiltState { state, last, membership, head, pending_snapshot } = rebuilt;
         let applied_position = position_at(&state, last);
         let gap = Gap::stored(&engine)?;
-        let roster = applied_roster(&state).unwrap_or_else(|| first.roster().clone());
+        let roster = applied_roster(&state).unwrap_or_else(|| first_trust.roster().clone());
         set_signers(&engine, &cosigner, &roster, None)?;
         for step in chain::pending(&engine, cosigner.origin())? {
             cosigner.expect_step(step);
@@ -162,7 +169,7 @@ impl<E: Engine> StateMachine<E> {
                 state: RwLock::new(state),
                 bookkeeping: Mutex::new(Bookkeeping { membership, pending_snapshot, gap, received: None }),
                 applied_position: watch::Sender::new(applied_position),
-                first,
+                first: first_trust,
                 roster: watch::Sender::new(Arc::new(roster)),
                 cosigner,
                 rejoined,
@@ -171,7 +178,8 @@ impl<E: Engine> StateMachine<E> {
             }),
         };
         if head.is_some() && applied_position.entry.is_none() {
-            // Readers outside the cluster wait for the act that began this history.
+            // A head without any applied entry belongs to the act that began this history. Readers outside the cluster
+            // wait until the witnesses have signed it.
             machine.inner.cosigner.needs_witnesses(applied_position.size);
         }
         let head = head.filter(|_| machine.counts());
@@ -179,9 +187,11 @@ impl<E: Engine> StateMachine<E> {
         Ok(machine)
     }
 
-    /// Signs the last head again, for peers that have not received it. Only a node with a vote passes a `head`.
+    /// Signs the last head again, for peers that have not received it. The caller passes a `head` only if this node has
+    /// a vote.
     async fn sign_again(&self, size: u64, head: Option<UnsignedHead>) -> Result<(), StorageFault> {
-        let signed = head.and_then(|head| self.inner.cosigner.try_sign(head, true));
+        let has_vote = true;
+        let signed = head.and_then(|head| self.inner.cosigner.try_sign(head, has_vote));
         if let Some((_, record)) = &signed {
             let mut batch = WriteBatch::new();
             batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
@@ -206,7 +216,7 @@ impl<E: Engine> StateMachine<E> {
         self.inner.applied_position.subscribe()
     }
 
-    /// Follows the number of leaves under the stored snapshot.
+    /// Follows the number of leaves that the stored snapshot covers.
     pub(crate) fn watch_snapshot_size(&self) -> watch::Receiver<u64> {
         self.inner.snapshot_size.subscribe()
     }
@@ -294,8 +304,8 @@ impl<E: Engine> StateMachine<E> {
         Ok(true)
     }
 
-    /// Sets why the cosigner withholds heads. When the hold ends, it signs the latest withheld
-    /// head.
+    /// Sets the reason why the cosigner withholds its signature from new heads, or ends that hold. When the hold ends,
+    /// the cosigner signs the latest withheld head, and this function stores and announces that head.
     pub(crate) async fn hold(&self, hold: CosignHold) -> Result<(), StorageFault> {
         let Some((head, record)) = self.inner.cosigner.hold(hold) else {
             return Ok(());
@@ -345,14 +355,15 @@ impl<E: Engine> StateMachine<E> {
             EntryPayload::Normal(batch) => {
                 let admitted = self.inner.admissions.take(log_id, &batch).await;
                 match admitted {
+                    // The batch is malformed, or was built in another term. Every node skips it.
                     None => {
                         self.apply_without_commands(log_id, None).await?;
                         Ok(EntryOutcome::Void)
                     }
                     Some(Admitted { entry, commands }) => {
-                        let before = self.roster();
+                        let roster_before = self.roster();
                         let applied = self.state().apply_admitted(entry, &commands);
-                        self.store_results(entry, log_id, applied, &before).await
+                        self.store_results(entry, log_id, applied, &roster_before).await
                     }
                 }
             }
@@ -384,33 +395,33 @@ impl<E: Engine> StateMachine<E> {
         self.inner.applied_position.send_replace(applied_position);
     }
 
-    /// The roster in force, if it is newer than `before`.
-    fn newer_roster(&self, before: &RosterV1) -> Option<RosterV1> {
+    /// The roster in force, if it is newer than `roster_before`.
+    fn newer_roster(&self, roster_before: &RosterV1) -> Option<RosterV1> {
         self.read(|state| {
             let governance = state.authority.governance.as_ref()?;
             let roster = &governance.roster;
-            (roster.roster_epoch != before.roster_epoch).then(|| roster.clone())
+            (roster.roster_epoch != roster_before.roster_epoch).then(|| roster.clone())
         })
     }
 
-    /// Writes the results of a batch, then publishes them.
+    /// Writes the results of a batch, then publishes them. `roster_before` is the roster from before the batch.
     async fn store_results(
         &self,
         entry: EntryId,
         log_id: LogId,
         applied: Applied,
-        before: &RosterV1,
+        roster_before: &RosterV1,
     ) -> Result<EntryOutcome, StorageFault> {
-        let newer_roster = self.newer_roster(before);
-        let after = newer_roster.as_ref().unwrap_or(before);
+        let newer_roster = self.newer_roster(roster_before);
+        let roster_after = newer_roster.as_ref().unwrap_or(roster_before);
         // A removed node signs the head of its own removal, and no later one.
-        let is_signer = is_voter(before, self.inner.own_id) || is_voter(after, self.inner.own_id);
+        let is_signer = is_voter(roster_before, self.inner.own_id) || is_voter(roster_after, self.inner.own_id);
         let has_vote = is_signer && self.inner.rejoined.roster_covers_disk(Some(log_id.index));
         let cosigner = &self.inner.cosigner;
         let head = self.read(|state| head_of(&applied, state));
         let signed = head.and_then(|head| cosigner.try_sign(head, has_vote));
-        let pending_snapshot = self.pending_snapshot(log_id, &applied, after);
-        let steps = chain::steps(&applied, before, cosigner.origin())
+        let pending_snapshot = self.pending_snapshot(log_id, &applied, roster_after);
+        let steps = chain::steps(&applied, roster_before, cosigner.origin())
             .map_err(|error| corrupt(&self.inner.engine, "roster", &error.to_string()))?;
         let needs_witnesses = applied.events().any(Event::needs_witnesses);
         self.inner.bumps.take(applied.events());
@@ -448,8 +459,8 @@ impl<E: Engine> StateMachine<E> {
         Ok(EntryOutcome::Applied(Arc::new(applied)))
     }
 
-    /// The state after this entry, if it can become a snapshot. While the membership differs from
-    /// the roster, no node would accept the snapshot.
+    /// The state after this entry, if it can become a snapshot. For that, the entry must end with a StateRoot leaf.
+    /// Raft's membership must also match the roster, because no node would accept the snapshot otherwise.
     fn pending_snapshot(&self, log_id: LogId, applied: &Applied, roster: &RosterV1) -> Option<PendingSnapshot> {
         let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let membership = self.bookkeeping().membership.clone();
@@ -469,6 +480,8 @@ impl<E: Engine> StateMachine<E> {
         batch.put(Family::Meta, APPLIED_KEY, AppliedRecord { log_id, membership }.to_bytes());
     }
 
+    /// Verifies and stores a snapshot from a peer, and replaces the state by the snapshot's state. The leaves that this
+    /// skips are recorded as a gap, to be fetched later.
     async fn install(&self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), StorageFault> {
         if meta.last_log_id <= self.applied_position().log_id() {
             // Ignore a delayed, older snapshot, because the applied state never goes back.
@@ -477,7 +490,7 @@ impl<E: Engine> StateMachine<E> {
         let Proven { state, head, links } = self
             .verify_snapshot(meta, &bytes)
             .map_err(|bad| corrupt(&self.inner.engine, "received snapshot", &bad.to_string()))?;
-        let before = self.applied_position().size;
+        let applied_size = self.applied_position().size;
         let mut batch = WriteBatch::new();
         snapshot::put(&mut batch, meta, &bytes);
         for (epoch, link) in &links {
@@ -489,15 +502,15 @@ impl<E: Engine> StateMachine<E> {
         }
         let written = {
             let mut bookkeeping = self.bookkeeping();
-            let from = bookkeeping.gap.map_or(before, |gap| gap.from.min(before));
+            let from = bookkeeping.gap.map_or(applied_size, |gap| gap.from.min(applied_size));
             let gap = Gap { from, to: head.size };
             batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
             bookkeeping.gap = Some(gap);
             bookkeeping.membership = meta.last_membership.clone();
             bookkeeping.pending_snapshot = None;
             bookkeeping.received = meta.last_log_id;
-            // The call fixes the order of writes, so no other change of the gap or the snapshot can
-            // come between.
+            // Calling `write` already fixes the order of writes, even before the await. The call is under the lock, so
+            // no other change of the gap or the snapshot can come between.
             self.inner.engine.write(batch, Durability::Synced)
         };
         written.await?;
@@ -506,7 +519,8 @@ impl<E: Engine> StateMachine<E> {
         let roster = applied_roster(&state);
         *self.state() = state;
         if let Some(roster) = roster {
-            // The snapshot's links begin after the last applied roster. Earlier steps stay pending.
+            // The snapshot's links prove the rosters after the last applied roster, so there is no new step to expect.
+            // Earlier steps stay pending.
             set_signers(&self.inner.engine, &self.inner.cosigner, &roster, None)?;
             self.inner.roster.send_replace(Arc::new(roster));
         }
@@ -535,8 +549,8 @@ fn is_voter(roster: &RosterV1, own_id: NodeId) -> bool {
     roster.voters().any(|node| node.node_id == own_id)
 }
 
-/// Makes the cosigner count majorities of another roster. The journal accepts no roster with an
-/// invalid key, so an error here means that the store is damaged.
+/// Makes the cosigner count majorities of this roster, and collect the proofs of `steps`. Callers without a new step
+/// pass `None`. The journal accepts no roster with an invalid key, so an error here means that the store is damaged.
 fn set_signers<E: Engine>(
     engine: &E,
     cosigner: &Cosigner<E>,
@@ -552,6 +566,8 @@ fn set_signers<E: Engine>(
     Ok(())
 }
 
+/// The position of `state`, whose last applied entry is `last`. The state records the leader only of its last batch, so
+/// the leader of any other entry is given as 0.
 fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
     AppliedPosition {
         entry: last.map(|id| EntryId {
@@ -564,6 +580,7 @@ fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
     }
 }
 
+/// The tree head that nodes must sign after an entry. `None` if the entry needs no signed head.
 fn head_of(applied: &Applied, state: &State) -> Option<UnsignedHead> {
     let head = applied.head?;
     Some(UnsignedHead {
@@ -592,7 +609,8 @@ impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
         S: Stream<Item = Result<EntryResponder<TypeConfig>, StorageError>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
-            // The other nodes can commit an entry before this node has synced it.
+            // The other nodes can commit an entry before this node has synced it. Wait for the sync, because a restart
+            // rebuilds the state from the log up to the last applied entry.
             self.inner.log_store.synced(entry.log_id.index).await?;
             let outcome = self.apply_entry(entry).await?;
             if let Some(responder) = responder {

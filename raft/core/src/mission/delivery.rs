@@ -1,4 +1,5 @@
-//! Records what a mission lands, and on which commits the commands of its steps pass.
+//! Keeps a mission's *delivery* up to date: what the mission has landed, and on which commits the commands of its steps
+//! have passed. With that record, an agent cannot prove one commit and deliver another.
 //!
 //! A runner signs for a command only if the commit contains the mission's last landing in that repository. After the
 //! last landing step, each command that has passed on another commit than the landed one is repeated.
@@ -27,12 +28,14 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
     | MissionChange::Distrusted(_)
     | MissionChange::Closing(..) = &event.change
     {
+        // These events can void proofs. A runner's receipt must refer to `voided_at`, so older receipts stop counting.
         mission.delivery.voided_at = event.head;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {
         let land = landing(intent)?;
         let landed = &mut mission.delivery.landed;
-        // The delivery goes back to the old head of the undone landing, unless it records another landing.
+        // Replace the undone commit by the head from before that landing. If the delivery records the commit of another
+        // landing in this repository, that commit stays.
         if landed.get(&land.resource.repository) == Some(&land.new) {
             landed.remove(&land.resource.repository);
         }
@@ -41,6 +44,7 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
             landed.entry(land.resource.repository.clone()).or_insert(land.old.clone());
         }
     }
+    // Remember the candidate on which a step's command has passed. Readiness steps and branches are never repeated.
     if let (MissionChange::Proven(_), MissionBasis::Reading(reading)) = (&event.change, &event.basis)
         && reading.contract.method == ProofMethod::Command
         && !mission.lacks_readiness()

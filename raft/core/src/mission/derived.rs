@@ -1,4 +1,5 @@
-//! What happens to missions without a command: it follows from another event or from the state.
+//! Derives the events of missions that need no command. `consequences` finds those that follow from another event, and
+//! `due` finds those that follow from the state. Both run when a node applies commands, and again in a replay.
 //!
 //! ```text
 //!   outcome of a landing ─▶ proof          proof, and no RED ─▶ next step, or back from a branch
@@ -80,12 +81,15 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
     }
 }
 
-/// The next step that a mission makes without a command. `None` if there is no such step, or if a
-/// RED stops the mission.
+/// Returns the next event of a mission that follows from the state, or `None` if no event is due. While a RED stops a
+/// mission, only events that record, void or end something can be due.
+///
+/// The statements of stopped parties are voided first. Then the mission in the slot goes on. If the slot is free, the
+/// next mission in the queue opens.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     let missions = state.missions.as_ref()?;
     if let Some((number, mission, party)) = distrust::due(state) {
-        return Some(follows(number, mission.head, MissionChange::Distrusted(party.clone())));
+        return Some(event_after(number, mission.head, MissionChange::Distrusted(party.clone())));
     }
     let may_step = |number: MissionNumber, mission: &Mission| check_may_step(state, number, &mission.agent).is_ok();
     if let Some(number) = missions.slot
@@ -94,19 +98,20 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         let mission = missions.live.get(&number)?;
         let settled = work::settlement(state, number).or_else(|| repetition(mission));
         if let Some(change) = settled.or_else(|| end_after_cleanup(state, number)) {
-            return Some(follows(number, mission.head, change));
+            return Some(event_after(number, mission.head, change));
         }
         let Some(change) = next_step(state, mission) else {
-            return work::next_start(state, number).map(|it| follows(number, mission.head, it));
+            return work::next_start(state, number).map(|it| event_after(number, mission.head, it));
         };
-        return may_step(number, mission).then(|| follows(number, mission.head, change));
+        return may_step(number, mission).then(|| event_after(number, mission.head, change));
     }
     let (number, mission) = next_in_queue(state)?;
     let is_prepared = mission.awaited_workers().is_empty() || Bug::OpensUnprepared.planted();
-    is_prepared.then(|| follows(number, mission.head, MissionChange::Opened))
+    is_prepared.then(|| event_after(number, mission.head, MissionChange::Opened))
 }
 
-/// The mission that gets the slot next.
+/// The mission that gets the slot next: the oldest in the queue that is still ready, has an enrolled agent, and may
+/// make a step now.
 pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Mission)> {
     let missions = state.missions.as_ref()?;
     let now = state.clock.state_time;
@@ -122,36 +127,38 @@ pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Missio
     })
 }
 
-/// The event after `head`.
-fn follows(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
+/// Builds the mission's event that follows the event number `head`, with the journal itself as its cause.
+fn event_after(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
     Event::Mission(Box::new(MissionEventV1 { mission, head: head + 1, change, basis: MissionBasis::Journal }))
 }
 
-/// Goes back to a step whose command has not passed on the landed commit. This only takes a proof away, so no RED
-/// stops it.
+/// Returns the change that goes back to a step whose command has passed, but not on the landed commit. This change only
+/// takes a proof away, so no RED stops it.
 fn repetition(mission: &Mission) -> Option<MissionChange> {
     let (step, candidate) = mission.stale_step()?;
-    // The steps are repeated one after the other, and a branch ends first.
-    let is_behind = mission.current_step().is_none_or(|it| step < it as u64);
-    (is_behind && mission.path.len() == 1).then_some(MissionChange::Repeated(step, candidate))
+    // Go back only to a step before the current one, so that steps are repeated one after the other. The path must hold
+    // only the step, so an active branch ends first.
+    let is_before_current = mission.current_step().is_none_or(|it| step < it as u64);
+    (is_before_current && mission.path.len() == 1).then_some(MissionChange::Repeated(step, candidate))
 }
 
-/// Leaves the current position once it is proven, or once a person has unblocked its branch.
+/// Returns the change that leaves the current position, once the position is proven or its branch is unblocked.
 fn next_step(state: &Authority, mission: &Mission) -> Option<MissionChange> {
     let position = mission.path.last()?;
     if !mission.may_leave(position) && !Bug::StepUnproven.planted() {
         return None;
     }
-    // The outcome of a landing that is on its way still belongs to the interrupted attempt.
+    // After a branch, the interrupted position starts a new attempt if it is unproven and one of the mission's refs has
+    // moved. But a landing in flight keeps the old attempt, because its outcome belongs to that attempt.
     let interrupted = mission.path.iter().rev().nth(1);
     let restarts = interrupted.is_some_and(|it| {
-        let lands = it.landing.is_some_and(|intent| is_in_flight(state, &intent));
-        it.proof.is_none() && !lands && it.heads != Some(heads(state, mission))
+        let has_landing_in_flight = it.landing.is_some_and(|intent| is_in_flight(state, &intent));
+        it.proof.is_none() && !has_landing_in_flight && it.heads != Some(heads(state, mission))
     });
     Some(MissionChange::Advanced(restarts && !Bug::MovedHeadUnseen.planted()))
 }
 
-/// The proof by a landing that took effect.
+/// Returns the `Landed` event if the transaction has taken effect, and is the landing that a position waits for.
 fn landed(state: &Authority, id: &TransactionId) -> Option<Event> {
     let transaction = state.transactions.get(id)?;
     let TransactionStage::Committed(marker, EffectStage::Done(_)) = &transaction.stage else {
@@ -161,11 +168,11 @@ fn landed(state: &Authority, id: &TransactionId) -> Option<Event> {
     let (number, mission) = mission_of(state, &state.intents.get(&digest)?.intent)?;
     let mut positions = mission.path.iter();
     let is_awaited = positions.any(|it| it.landing == Some(digest) && it.proof.is_none());
-    is_awaited.then(|| follows(number, mission.head, MissionChange::Landed(digest)))
+    is_awaited.then(|| event_after(number, mission.head, MissionChange::Landed(digest)))
 }
 
-/// Voids the proof by a landing that a stop undoes, and opens a blocking branch. A person ends the
-/// branch.
+/// Returns the events for a landing that a stop undoes. They void the landing's proof, and open a blocking branch,
+/// which a person must answer. `None` unless the landing belongs to the mission in the slot.
 fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
     let live = state.intents.get(&order.intent_digest)?;
     let (number, mission) = mission_of(state, &live.intent)?;
@@ -173,11 +180,12 @@ fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
         return None;
     }
     let voided = MissionChange::ProofVoided(order.intent_digest);
-    let mut events = vec![follows(number, mission.head, voided)];
+    let mut events = vec![event_after(number, mission.head, voided)];
     let cause = Name::new(&format!("undone-{}", order.latch_epoch)).ok()?;
     let mut branches = mission.branches.values();
-    let is_known = branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
-    if !is_known {
+    // No second branch opens while an `Undone` branch still blocks the work, or is open for the same stop.
+    let has_undone_branch = branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
+    if !has_undone_branch {
         let branch = OpenBranchV1 {
             number: mission.last_branch + 1,
             kind: BranchKind::Undone,
@@ -193,7 +201,7 @@ fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
             amount: 0,
         };
         let opened = MissionChange::BranchOpened(Box::new(branch), heads(state, mission));
-        events.push(follows(number, mission.head + 1, opened));
+        events.push(event_after(number, mission.head + 1, opened));
     }
     Some(events)
 }

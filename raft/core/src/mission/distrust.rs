@@ -1,7 +1,9 @@
-//! A stop voids what its party has said for a mission, unless the mission has already acted on it.
+//! When a stop names a party, such as a runner or a person, this module voids what that party has signed for a mission,
+//! unless the mission has already acted on it.
 //!
-//! That concerns a confirmation or a readiness proof before the mission opens, a proof after which the mission has not
-//! advanced yet, and a sealed answer in an open panel.
+//! Three kinds of statements can be voided: a confirmation or a readiness proof before the mission opens, a proof after
+//! which the mission has not advanced yet, and a sealed answer in an open panel. A mission's *provers* are the signers
+//! of the proofs that it has not acted on yet.
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
@@ -38,7 +40,7 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
 }
 
 /// Keeps the provers of a mission up to date, and voids a stopped party's statements. Runs after the event is applied.
-/// The result only serves `?`: `None` is no failure.
+/// Returns an `Option` only to leave early with `?`. `None` is not a failure.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;
@@ -52,12 +54,14 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
         missions.queue.retain(|it| *it != event.mission);
         void(mission, party, is_open);
     }
+    // If no position waits to be left, the mission has acted on all its proofs.
     if is_open && !mission.path.iter().any(|it| mission.may_leave(it)) {
         mission.provers.clear();
     }
     Some(())
 }
 
+/// The runner or person who has signed the event's evidence or answer. `None` for any other cause.
 fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a SubjectId> {
     match basis {
         MissionBasis::Reading(reading) => {
@@ -70,6 +74,10 @@ fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a Su
     }
 }
 
+/// Voids the unused statements of a stopped party. `is_open` says whether the mission has the slot.
+///
+/// A panel in which the party has sealed an answer is dropped. A mission that is not open loses all confirmations. If
+/// the party is a prover, the unused proofs of all provers are void too, and each branch on the path blocks again.
 fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
     for progress in mission.work.progress.values_mut() {
         progress.panel.take_if(|it| it.seals.contains_key(party));
@@ -82,10 +90,11 @@ fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
     }
     mission.provers.clear();
     if !is_open && let Some(readiness) = mission.readiness.clone() {
+        // Keep the readiness record, but prove all readiness steps again.
         return readied(mission, readiness);
     }
     for mut position in std::mem::take(&mut mission.path) {
-        // The journal itself has seen a landing.
+        // The proof of a landing stays, because the journal has seen the landing itself.
         let is_landing = mission.contract_at(&position).is_some_and(|it| it.method == ProofMethod::Landing);
         if position.proof.is_some() && !is_landing {
             position.restart();

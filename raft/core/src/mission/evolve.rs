@@ -1,4 +1,6 @@
 //! Applies the events of missions. Checks nothing and cannot fail, like [`crate::evolve()`].
+//!
+//! [`crate::mission`] explains the slot, the path and its positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +39,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
     delivery::follow(state, event);
     work::follow(state, event);
     if event.change.is_positive() {
+        // The mission may make no further step in this Raft entry.
         state.stepped.insert(step_key(number));
     }
     if let MissionChange::Closed(packet) = &event.change {
@@ -51,6 +54,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
     let missions = state.missions.get_or_insert_default();
     schedule(missions, event, level);
     if let Some(mission) = missions.live.get_mut(&number) {
+        // If the event does not change what persons are asked, an answer that names an earlier head stays valid.
         mission.asked_at = keeps_question.then(|| mission.question_head());
         mission.head = event.head;
         change(mission, &event.change);
@@ -77,6 +81,7 @@ fn schedule(missions: &mut Missions, event: &MissionEventV1, level: u64) {
         MissionChange::Readied(..) | MissionChange::Declined(_) => {
             missions.queue.retain(|it| *it != number);
         }
+        // `true` means that no further person must confirm.
         MissionChange::Confirmed(_, true) => missions.queue.push(number),
         MissionChange::Opened => {
             missions.queue.retain(|it| *it != number);
@@ -126,12 +131,13 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId, level: u64) -> Mission 
         provers: BTreeSet::new(),
         closing: None,
         asked_at: None,
-        // Only the proposal sets this, so a higher level changes no question that persons have begun to sign.
+        // This is set only here, and never later. It is part of the question that persons confirm, so raising the
+        // feature level must not change it while they sign.
         no_reset: scope.no_reset_statement().filter(|_| level >= TEAM_LEVEL),
     }
 }
 
-/// Changes that concern one mission only.
+/// Applies the part of a change that affects only the mission's own fields.
 fn change(mission: &mut Mission, change: &MissionChange) {
     match change {
         MissionChange::Readied(digest, expires_at) => {
@@ -201,8 +207,8 @@ fn claimed(mission: &mut Mission, value: &Digest, used: &[Name]) {
     }
 }
 
-/// Begins to prove that the mission is ready. What an earlier record relied on may be gone, so
-/// earlier proofs no longer count.
+/// Stores a readiness record, and goes to the first readiness step. What an earlier record relied on may be gone, so
+/// earlier confirmations and earlier proofs of readiness steps are dropped.
 pub(super) fn readied(mission: &mut Mission, record: Readiness) {
     mission.readiness = Some(record);
     mission.confirmed_by.clear();
@@ -215,7 +221,8 @@ pub(super) fn readied(mission: &mut Mission, record: Readiness) {
     mission.path = readiness_position(mission);
 }
 
-/// Goes on to the next readiness step. This only records something, so no RED stops it.
+/// Stores the proof of a readiness step, and goes on to the next readiness step at once. This only records something,
+/// so it needs no separate `Advanced` event that a RED could stop.
 fn readiness_proven(mission: &mut Mission, evidence: &Digest) {
     let step = mission.current_step();
     if let Some(proof) = step.and_then(|step| mission.proofs.get_mut(step)) {
@@ -224,14 +231,14 @@ fn readiness_proven(mission: &mut Mission, evidence: &Digest) {
     mission.path = readiness_position(mission);
 }
 
-/// The position at the next readiness step. Empty if all are proven.
+/// A path with one position, at the next readiness step. The path is empty if all readiness steps are proven.
 fn readiness_position(mission: &Mission) -> Vec<Position> {
     let next = mission.lacks_readiness().then(|| Position::new(None, 1));
     next.into_iter().collect()
 }
 
-/// Starts a new attempt at the current position. A mission that waits for its confirmation or for
-/// the slot needs a new readiness record, and persons must confirm it again.
+/// Applies a person's no by starting a new attempt at the current position. A mission that waits for its confirmation
+/// or for the slot has no position. It then needs a new readiness record, and persons must confirm it again.
 fn declined(mission: &mut Mission) {
     if let Some(position) = mission.path.last_mut() {
         *position = Position::new(position.branch, position.attempt + 1);
@@ -256,22 +263,23 @@ fn enter(mission: &mut Mission, branch: u64, heads: &Digest) {
 }
 
 /// Leaves the current position. After a step the next one begins. After a branch the work returns
-/// to the position that the branch interrupted.
+/// to the position that the branch interrupted, and starts a new attempt there if `restarts` is true.
 fn advanced(mission: &mut Mission, restarts: bool) {
-    let Some(left) = mission.path.pop() else {
+    let Some(finished) = mission.path.pop() else {
         return;
     };
-    let Some(branch) = left.branch else {
+    let Some(branch) = finished.branch else {
+        // The position was a step. Storing its proof makes the next step current.
         let step = mission.current_step();
         if let Some(proof) = step.and_then(|step| mission.proofs.get_mut(step)) {
-            *proof = left.proof;
+            *proof = finished.proof;
         }
         mission.path.push(Position::new(None, 1));
         return;
     };
     // A branch that a person unblocked has no proof and stays open.
-    if left.proof.is_some() {
-        let ended = end_branch(mission, branch, left.proof);
+    if finished.proof.is_some() {
+        let ended = end_branch(mission, branch, finished.proof);
         let amount = ended.map_or(0, |it| it.amount);
         mission.budget = mission.budget.saturating_add(amount);
     }
@@ -313,7 +321,8 @@ fn proof_voided(mission: &mut Mission, intent: &IntentDigest) {
     }
 }
 
-/// Goes back to a step. The claim is the landed commit, so a runner can begin at once.
+/// Goes back to a step by dropping its proof. The landed commit is stored as the agent's claim, so a runner can begin
+/// at once.
 fn repeated(mission: &mut Mission, step: u64, candidate: &Digest) {
     if let Some(proof) = usize::try_from(step).ok().and_then(|it| mission.proofs.get_mut(it)) {
         *proof = None;
@@ -341,7 +350,8 @@ fn closed(state: &mut Authority, number: MissionNumber, packet: &ClosePacketV1) 
     }
 }
 
-/// Remembers the place of a proposal, and a landing for the current step or branch.
+/// Updates the mission of a newly frozen intent. Adds the intent's realm to the places that the mission has used. If
+/// the intent is the landing that the current step or branch needs, the position remembers the intent.
 pub(crate) fn intent_frozen(state: &mut Authority, digest: &IntentDigest) {
     let Some(live) = state.intents.get(digest) else {
         return;

@@ -9,14 +9,16 @@
 //!
 //! A draft is ready once its readiness steps are proven. Persons confirm it afterwards.
 //!
-//! One mission has the slot. It works on one *position*: its current step, or the branch that was
-//! opened last. Each position has a contract and needs a proof. The mission keeps the positions
-//! below the last one, so the work returns to exactly the place where it stopped.
+//! Only one mission works at a time: it has the *slot*, and is called *open*. It works on one *position*: its current
+//! step, or the branch that was opened last. Each position needs a proof, and its *contract* says how it is proven.
+//!
+//! The mission's *path* is the stack of its positions: first the step, then each branch that has interrupted the
+//! position before it. So after a branch, the work returns to exactly the place where it stopped.
 //!
 //! - `decide` checks what agents, runners and persons sign.
 //! - `delivery` keeps what a mission has landed, and on which commits its commands have passed.
 //! - `derived` finds what follows from the state without a command.
-//! - `distrust` voids the unused word of a stopped party.
+//! - `distrust` voids the proofs and confirmations of a stopped party, if the mission has not acted on them yet.
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
 //! - `preparation` keeps a confirmed mission in the queue until its workers are ready.
@@ -76,7 +78,8 @@ fn heads(state: &Authority, mission: &Mission) -> Digest {
     Digest::of(&heads.to_canonical())
 }
 
-/// Whether a landing is permitted and its outcome is still open. Nothing may replace it before.
+/// Whether a landing is *in flight*: it is permitted, but its outcome is not known yet. No other landing may replace it
+/// until the outcome is known.
 fn is_in_flight(state: &Authority, landing: &IntentDigest) -> bool {
     let Some(live) = state.intents.get(landing) else {
         return false;
@@ -87,7 +90,8 @@ fn is_in_flight(state: &Authority, landing: &IntentDigest) -> bool {
     state.has_pending_effect(id)
 }
 
-/// The mission's entry in [`Authority::stepped`].
+/// The mission's key in [`Authority::stepped`], the set of what has already made a step in the current Raft entry. That
+/// set holds digests of intents, so a mission gets an artificial digest.
 fn step_key(number: MissionNumber) -> IntentDigest {
     let number = number.0.to_be_bytes();
     IntentDigest(Digest::of_parts(&[b"redlatch/v1/mission-step\0", &number]))

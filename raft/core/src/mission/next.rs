@@ -1,4 +1,5 @@
-//! What a mission waits for. This follows from the state and decides nothing.
+//! Computes what a mission waits for, and from whom, as `redlatch mission next` shows it. The rules for runs use the
+//! answer too. This module only reads the state, and decides no command.
 
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ProofMethod;
@@ -11,16 +12,16 @@ use crate::authority::Authority;
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum NextAct {
-    /// The agent stores a readiness record, because there is none that still holds.
+    /// The agent stores a readiness record, because the mission has no record, or its record has expired.
     Ready,
     /// Persons confirm the scope.
     Confirm,
-    /// Another mission ends and frees the slot.
+    /// The mission waits in the queue until the slot is free.
     Wait,
     /// The agent lands a commit on the ref of the current contract.
     Land,
-    /// The agent claims that the current contract is fulfilled, also again after a person's no
-    /// or a failure.
+    /// The agent claims that the current contract is fulfilled. After a person's no or a failed proof, the agent must
+    /// claim again.
     Claim,
     /// A runner verifies the claim.
     Verify,
@@ -40,7 +41,7 @@ pub enum NextAct {
     Clean,
     /// Required workers prove that they are ready.
     Prepare,
-    /// A required worker is not ready. A founder waives its proof, unless a later try succeeds.
+    /// A required worker is not ready. Either a later try succeeds, or a founder waives the worker's proof.
     Unready,
 }
 
@@ -68,6 +69,7 @@ impl Authority {
 fn at_work(mission: &Mission) -> NextAct {
     let position = mission.path.last();
     let Some((position, contract)) = position.zip(mission.current_contract()) else {
+        // No step is left to prove.
         return if !mission.branches.is_empty() {
             NextAct::Resolve
         } else if !mission.work.uncleaned.is_empty() {
@@ -97,13 +99,15 @@ fn at_work(mission: &Mission) -> NextAct {
 }
 
 /// Whether the agent must say what has changed before a person judges again. A new attempt starts
-/// after a person's no, or if a ref moved. The agent cannot claim anything in a branch of the journal.
+/// after a person's no, or if a ref moved. A branch that the journal has opened needs no new claim, because the agent
+/// has nothing to claim there.
 fn needs_new_claim(mission: &Mission, position: &Position) -> bool {
     let branch = position.branch.and_then(|it| mission.branches.get(&it));
     let is_by_journal = branch.is_some_and(|it| it.kind.is_by_journal());
     position.attempt > 1 && position.claim.is_none() && !is_by_journal
 }
 
+/// What a draft or a queued mission waits for.
 fn outside_slot(missions: &Missions, number: MissionNumber, mission: &Mission, now: u64) -> NextAct {
     let readiness = mission.readiness.as_ref();
     if readiness.is_none_or(|it| now >= it.expires_at) {

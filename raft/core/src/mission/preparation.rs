@@ -1,7 +1,9 @@
-//! Required workers prove that they are ready before their mission opens.
+//! A step can name *required workers*. Before the mission opens, each of them must run the setup and report that it is
+//! ready. This phase is the mission's *preparation*.
 //!
-//! The duty begins once the mission is confirmed and next for the free slot. So no setup runs unconfirmed, and the proof
-//! is fresh. The mission keeps its turn meanwhile, because later missions may build on it.
+//! The workers get this duty once the mission is confirmed, the slot is free, and the mission is next in the queue. So
+//! no setup runs before persons have confirmed it, and the proof is fresh. No later mission overtakes the mission
+//! meanwhile, because later missions may build on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,24 +25,26 @@ fn current(state: &Authority) -> Option<(MissionNumber, &Preparation)> {
     Some((number, mission.work.preparation.as_ref()?))
 }
 
+/// The worker's duty to prove that it is ready. `None` if the mission does not wait for this worker, if the worker has
+/// used all its tries, or if a stop covers it.
 pub(super) fn duty(state: &Authority, worker: &SubjectId) -> Option<Duty> {
     let (mission, preparation) = current(state)?;
     let has_tries = *preparation.awaited.get(worker)? < READY_TRIES_MAX;
-    // A setup runs the repository's code, so each stop of a run covers it.
-    let mut works = state.mission(mission)?.confirmed_work();
-    let is_free = works.all(|it| state.stop_of(Act::Run(mission, &it.branch.repository, worker)).is_none());
-    (has_tries && is_free).then_some(Duty { mission, kind: DutyKind::Prepare, id: preparation.id })
+    // A setup runs the repository's code, so any stop that would cover a run also covers the setup.
+    let mut work_terms = state.mission(mission)?.confirmed_work();
+    let is_unstopped = work_terms.all(|it| state.stop_of(Act::Run(mission, &it.branch.repository, worker)).is_none());
+    (has_tries && is_unstopped).then_some(Duty { mission, kind: DutyKind::Prepare, id: preparation.id })
 }
 
-/// `None` unless only its workers keep the mission from opening.
+/// What the mission waits for, if only its required workers keep it from opening. Otherwise `None`.
 pub(super) fn next_act(state: &Authority, number: MissionNumber) -> Option<NextAct> {
     let (_, preparation) = current(state).filter(|(it, _)| *it == number)?;
-    let failures = *preparation.awaited.values().max()?;
-    Some(if failures == 0 { NextAct::Prepare } else { NextAct::Unready })
+    let most_failed_tries = *preparation.awaited.values().max()?;
+    Some(if most_failed_tries == 0 { NextAct::Prepare } else { NextAct::Unready })
 }
 
 /// Updates the preparation. Runs after the event is applied.
-/// The result only serves `?`: `None` is no failure.
+/// Returns an `Option` only to leave early with `?`. `None` is not a failure.
 pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;
@@ -49,6 +53,7 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
         *preparation = None;
     } else if let MissionChange::Confirmed(..) = event.change {
         let workers = mission.scope.steps.iter().flat_map(|it| &it.terms.required_workers);
+        // Each worker begins with 0 failed tries.
         let awaited = BTreeMap::from_iter(workers.map(|it| (it.clone(), 0)));
         let id = Digest::of(&event.to_canonical());
         *preparation = (!awaited.is_empty()).then_some(Preparation { id, awaited, signers: BTreeSet::new() });

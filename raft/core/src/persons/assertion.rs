@@ -1,4 +1,8 @@
-//! Judges the assertion in a person's approval with the rules of the organism's feature level.
+//! Checks the assertion in a person's answer, by the rules of the organism's feature level.
+//!
+//! An *assertion* is the signed answer of a passkey. Its *claims* are what it states besides the signature: credential,
+//! challenge, origin, presence and counter. `admit` checks the signature, and `decide` calls this module for the
+//! claims, which depend on the state.
 
 use redlatch_types::records::{HumanApprovalV1, OwnerChallengeV1, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
@@ -13,7 +17,7 @@ use crate::webauthn::{self, Assertion, AssertionRefused, Credential, CredentialK
 /// [`webauthn::verify`], or [`webauthn::check_claims`] if the signature is checked already.
 type Check = fn(&Credential<'_>, &Digest, &Assertion<'_>) -> Result<Verified, AssertionRefused>;
 
-/// Checks the claims inside the assertion. Admission has already checked the signature.
+/// Checks the claims inside the assertion. `admit` has already checked the signature.
 pub(crate) fn check_assertion(
     state: &Authority,
     governance: &Governance,
@@ -34,8 +38,9 @@ pub(crate) fn check_assertion(
     }
 }
 
-/// Checks that an enrolled person signed `expected` now, for a purpose other than an intent. The
-/// approval must name the signed value as its challenge. Returns the person.
+/// Checks that an enrolled person has signed `expected` with a usable key, and returns that person. This is for answers
+/// that are not about an intent, such as those in a mission. They have no stored challenge, so the approval's challenge
+/// id must be `expected` itself.
 pub(crate) fn check_person_signed<'a>(
     state: &Authority,
     governance: &'a Governance,
@@ -63,7 +68,7 @@ pub(crate) fn check_person_signed<'a>(
 
 /// The exact reason why an authenticator's answer does not count. The journal's refusal only says
 /// [`Refusal::BadAssertion`] or [`Refusal::CounterNotGreater`]. `None` if the answer is good, or if
-/// the challenge or the key is unknown. A decline has a reason.
+/// the challenge or the key is unknown. Pass `decline_reason` for a decline, and `None` for an approval.
 pub fn explain_answer(
     state: &Authority,
     record: &HumanApprovalV1,
@@ -77,7 +82,8 @@ pub fn explain_answer(
     judge(state, governance, &expected, enrolled, record, check)?.err()
 }
 
-/// The verdict of `check`. `None` if the constitution no longer lists the key's relying party.
+/// Runs `check` on the record's assertion and the enrolled key, and returns the verdict. `None` if the constitution no
+/// longer lists the key's relying party, or if the key cannot be decoded.
 fn judge(
     state: &Authority,
     governance: &Governance,
@@ -99,7 +105,8 @@ fn judge(
         backup_eligible: enrolled.key.backup_eligible,
     };
     let assertion = SignedApproval::assertion(record, &enrolled.key.credential_id.0);
-    // Builds below this level refuse such an assertion at admission, so they would write no leaf.
+    // Below `APPROVAL_LEVEL`, the ignored parts must be well formed too. Builds for those levels refuse other
+    // assertions in `admit` and write no leaf, and all nodes must reach the same result.
     if !state.records_approvals()
         && let Err(refused) = webauthn::check_ignored_parts(assertion.authenticator_data)
     {

@@ -1,4 +1,7 @@
-//! Which persons may answer about an intent or a mission, with which keys, and how many must approve.
+//! Decides which persons may answer about an intent or a mission, with which keys, and how many must approve.
+//!
+//! A person can have several *clients*: further subjects that act for that person. `assertion` checks the answer of a
+//! passkey, and `tally` counts approvals.
 
 mod assertion;
 mod tally;
@@ -18,27 +21,29 @@ use crate::guard::{ensure, require};
 use crate::planted::Bug;
 use crate::registry::APPROVAL_LEVEL;
 
-/// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a client of a person
-/// cannot, because that person would count twice.
+/// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a further client of a person cannot hold
+/// keys, because that person could then approve twice.
 pub(crate) fn can_hold_keys(subject: &ClientIdentityV1, feature_level: u64) -> bool {
     feature_level < APPROVAL_LEVEL || *subject.person() == subject.subject_id
 }
 
-/// Whether the key is live and of a kind that is allowed.
+/// Whether the key is not revoked, the constitution lists its relying party, and the kernel allows its attestation
+/// class.
 pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
     key.revoked_at_optional.is_none()
         && governance.constitution.relying_party_of(key).is_some()
         && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
-/// Whether the key is live, may decide this action, and is of a kind that is allowed.
+/// Whether the key is usable, and may decide every class of action in the intent.
 pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
     let Governance { constitution, kernel, feature_level, .. } = governance;
     intent.classes().all(|it| constitution.lets_decide(key, it, kernel, *feature_level))
         && is_usable_key(governance, key)
 }
 
-/// Whether the person's scopes include the realm of the action. Below [`TEAM_LEVEL`], scopes bind no approval.
+/// Whether the person's scopes include the realm of the action. Below [`TEAM_LEVEL`], scopes do not restrict approvals,
+/// so this is always true.
 fn is_in_scope(governance: &Governance, intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
     governance.feature_level < TEAM_LEVEL
         || governance.enrolled(person).is_some_and(|it| it.has_scope(intent.payload.resource().realm()))
@@ -49,7 +54,7 @@ pub(crate) fn is_owner(intent: &SovereignActionIntentV1, person: &SubjectId) -> 
     intent.needed_owners().iter().any(|it| it.persons.contains(person))
 }
 
-/// Refuses an approver who proposed the action, called for it, is its subject, or lacks its scope.
+/// Refuses an approver who is involved in the action as its proposer, caller or subject, or who lacks its scope.
 /// All clients of a person count as that person.
 pub(crate) fn check_approver(
     governance: &Governance,
@@ -60,10 +65,12 @@ pub(crate) fn check_approver(
         .enrolled(approver)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
         .ok_or(Refusal::ApproverExcluded)?;
-    let concerned = governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
-    let excluded = concerned || intent.involves(approver);
+    let has_involved_client =
+        governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
+    let excluded = has_involved_client || intent.involves(approver);
     require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)?;
-    // Owners answer about their own rules without the organism's scope. They then count only as owners.
+    // An owner may answer about a change that concerns their rule, even without the scope `organism`. That approval
+    // counts only for the group of owners, and not towards the usual number.
     let is_about_own_rule = || !intent.action.is_external() && is_owner(intent, approver);
     ensure(is_in_scope(governance, intent, approver) || is_about_own_rule(), Refusal::OutsideScope)
 }
@@ -80,8 +87,8 @@ pub(crate) fn able_persons<'a>(
         .collect()
 }
 
-/// The number of approvals that the constitution in force requires. An amendment has no say in its
-/// own decision.
+/// The number of approvals that the constitution in force requires. An amendment that changes this number is still
+/// decided under the old number.
 pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
     let mut required = governance.constitution.human_approvals_required;
     if let ActionPayload::ConstitutionAmend(amend) = &intent.payload
@@ -92,9 +99,11 @@ pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActi
     required.max(1)
 }
 
-/// Whether too few persons without a stop could approve a reset, so that stopped ones count. Otherwise one person could
-/// stop all others for good. The reset must free all of them, or that person could return alone. A person who declines
-/// still counts as able, so a decline never hands the decision to the stopped persons.
+/// Whether the intent is a reset that stopped persons may approve. They may if too few unstopped persons are able to
+/// approve it. Otherwise one person could stop all others for good.
+///
+/// The reset must also end every stop that names a person. Otherwise one person could use this exception to be freed
+/// alone. A person who declines still counts as able, so a decline never hands the decision to the stopped persons.
 pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
     let (ActionPayload::ResetFrozen(reset), Some(governance)) = (&intent.payload, &state.governance) else {
         return false;

@@ -1,4 +1,7 @@
-//! Counts approvals: enough persons with the action's realm in their scopes, and enough of each group of owners.
+//! Counts the approvals of an intent, to tell whether they suffice and who must still be asked.
+//!
+//! A *group* is a list of persons with a number of approvals that they must give. Every intent has the usual group: the
+//! persons with the action's realm in their scopes. It can also name groups of owners.
 
 use std::collections::BTreeSet;
 
@@ -9,23 +12,25 @@ use redlatch_types::records::{Owners, SovereignActionIntentV1};
 use super::{able_persons, approvals_required, is_in_scope};
 use crate::authority::Governance;
 
-/// The groups that still lack approvals for an intent, each with the number that it lacks.
+/// The groups that still lack approvals for an intent, where `approvals` is the number that the group still lacks.
 pub(crate) struct Tally(Vec<Owners>);
 
 impl Tally {
-    /// What an intent lacks after these approvals. One approval counts for every group of its person.
+    /// Computes what an intent still lacks once `approvers` have approved. One approval counts for every group that its
+    /// person belongs to.
     pub(crate) fn of(governance: &Governance, intent: &SovereignActionIntentV1, approvers: &[&SubjectId]) -> Tally {
         let holders = governance.human_keys.values().map(|it| &it.key.subject_id);
         let persons = holders.filter(|it| is_in_scope(governance, intent, it)).cloned().collect();
         let mut groups = intent.needed_owners();
         groups.push(Owners { approvals: approvals_required(governance, intent), persons });
-        // An unmapped account may belong to one of the approvers. A stopped person counts as able, so that no person
-        // can stop the other one and then approve alone.
+        // A request from an unmapped forge account may really come from one of the approvers. So each group needs one
+        // more approval, if it has that many able members. A stopped person counts as able. Otherwise one person could
+        // stop the other one, and then approve alone.
         if governance.feature_level >= TEAM_LEVEL && intent.asker().is_some_and(|it| !it.is_mapped) {
             let able = able_persons(governance, intent);
             for group in &mut groups {
-                let has_one_more = members_among(group, able.iter().copied()) > group.approvals;
-                group.approvals += u64::from(has_one_more && group.approvals < APPROVALS_PER_INTENT_MAX as u64);
+                let has_spare_member = members_among(group, able.iter().copied()) > group.approvals;
+                group.approvals += u64::from(has_spare_member && group.approvals < APPROVALS_PER_INTENT_MAX as u64);
             }
         }
         for group in &mut groups {
@@ -40,7 +45,10 @@ impl Tally {
         self.0.is_empty()
     }
 
-    /// Those candidates who are asked. A group is not asked if smaller groups within it must supply all that it lacks.
+    /// Returns those of the candidates who should be asked to approve.
+    ///
+    /// A group is skipped if smaller groups within it still need at least as many approvals as the group itself. Their
+    /// approvals are needed anyway, and will complete the larger group too.
     pub(crate) fn awaited(mut self, candidates: &BTreeSet<&SubjectId>) -> BTreeSet<SubjectId> {
         for group in &mut self.0 {
             group.persons = candidates.iter().copied().filter(|it| group.persons.contains(it)).cloned().collect();
@@ -48,25 +56,26 @@ impl Tally {
         let mut awaited = BTreeSet::new();
         for Owners { approvals, persons } in &self.0 {
             let smaller = self.0.iter().filter(|it| it.persons.len() < persons.len());
-            let within = smaller.filter(|it| it.persons.iter().all(|person| persons.contains(person)));
-            if Tally(within.cloned().collect()).missing() < *approvals {
+            let subgroups = smaller.filter(|it| it.persons.iter().all(|person| persons.contains(person)));
+            if Tally(subgroups.cloned().collect()).missing() < *approvals {
                 awaited.extend(persons.iter().cloned());
             }
         }
         awaited
     }
 
-    /// How many more persons must approve at least.
+    /// A lower bound on how many more persons must approve. Groups without common members need separate approvals, so
+    /// their numbers add up. The bound is that sum, or the number of the group that lacks most if that is higher.
     pub(crate) fn missing(&self) -> u64 {
         let mut counted: BTreeSet<&SubjectId> = BTreeSet::new();
-        let mut of_separate_groups = 0u64;
+        let mut sum_of_disjoint_groups = 0u64;
         for group in &self.0 {
             if group.persons.iter().all(|it| !counted.contains(it)) {
                 counted.extend(&group.persons);
-                of_separate_groups = of_separate_groups.saturating_add(group.approvals);
+                sum_of_disjoint_groups = sum_of_disjoint_groups.saturating_add(group.approvals);
             }
         }
-        self.0.iter().map(|it| it.approvals).fold(of_separate_groups, u64::max)
+        self.0.iter().map(|it| it.approvals).fold(sum_of_disjoint_groups, u64::max)
     }
 }
 

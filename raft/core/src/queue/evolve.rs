@@ -1,4 +1,7 @@
-//! Applies the events of the queue, and keeps its order.
+//! Applies the events of the landing queue, and keeps its entries in order.
+//!
+//! Each entry is built on the entry before it. So an entry that has waited for persons or for a forge rejoins at the
+//! end of the queue, where it does not invalidate the builds of other entries.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
@@ -24,14 +27,14 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
         store_first_outcome(state, origin, Accepted::Queued(id));
     }
     match &event.change {
-        QueueChange::Requested(request) => join(state, entry(state, id, origin?, request)),
+        QueueChange::Requested(request) => join(state, new_entry(state, id, origin?, request)),
         QueueChange::Repeated(expires_at) => entry_mut(state, id)?.request.expires_at = *expires_at,
         QueueChange::Built(build, is_ahead) => {
             let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
             entry_mut(state, id)?.built = Some(Built { build: build.clone(), is_ahead: *is_ahead, epoch });
         }
         QueueChange::OnForge(seen) => {
-            // At the end of the line it leaves the builds of the others valid.
+            // Move the entry to the end of the queue, so that the builds of the other entries stay valid.
             let entry = Entry { on_forge: seen.clone(), ..take(state, id)? };
             state.queue.push(entry);
         }
@@ -40,7 +43,7 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
             drop_intent(state, id, *intent)?;
             state.request_facts.entry(id).or_default().too_large = Some(limit.clone());
         }
-        QueueChange::Listed(own) => state.request_facts.entry(id).or_default().own = Some(own.clone()),
+        QueueChange::Listed(contents) => state.request_facts.entry(id).or_default().own = Some(contents.clone()),
         QueueChange::Stacked(parent) => {
             entry_mut(state, id)?.built = None;
             state.request_facts.entry(id).or_default().parent = Some(parent.clone());
@@ -54,6 +57,7 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
             state.queue.insert(0, entry);
         }
         QueueChange::Ended(end) => {
+            // Work that a person has sent back or removed is remembered as refused work.
             if let Some((intent, person)) = event.sent_back() {
                 declined::remember(state, intent, person);
             }
@@ -69,19 +73,23 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
 }
 
 /// Gives a request the intent that was frozen for it.
-pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, it: &SovereignActionIntentV1) -> Option<()> {
-    let entry = entry_mut(state, it.request_optional.as_ref()?.request_id)?;
+pub(crate) fn intent_frozen(
+    state: &mut Authority,
+    digest: IntentDigest,
+    intent: &SovereignActionIntentV1,
+) -> Option<()> {
+    let entry = entry_mut(state, intent.request_optional.as_ref()?.request_id)?;
     entry.intents_frozen += 1;
-    if it.is_review() {
-        entry.review = Some(ReviewedV1 { intent_digest: digest, land: it.payload.land()?.clone() });
+    if intent.is_review() {
+        entry.review = Some(ReviewedV1 { intent_digest: digest, land: intent.payload.land()?.clone() });
     } else {
         entry.intent = Some(digest);
     }
     Some(())
 }
 
-/// Moves a request to the end when persons answer its review, so that the builds of the others stay valid. Call this
-/// before the answer is recorded.
+/// Moves a request to the end of the queue when a person answers its review, so that the builds of the other entries
+/// stay valid. A request whose review is already approved keeps its place, so call this before the answer is recorded.
 pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()> {
     let review = &state.intents.get(&intent)?.intent;
     if !review.is_review() || state.is_approved(intent) {
@@ -92,7 +100,8 @@ pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()
     Some(())
 }
 
-/// Spends the approval of a change. From [`TEAM_LEVEL`] on, the end of its request does that.
+/// Ends the approved review that a newly committed intent has used, so that the approval cannot be used again. From
+/// [`TEAM_LEVEL`] on this does nothing, because the review then lasts until its request ends.
 pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     if state.feature_level() >= TEAM_LEVEL {
         return None;
@@ -102,7 +111,7 @@ pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<
     Some(())
 }
 
-fn entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequestV1) -> Entry {
+fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequestV1) -> Entry {
     Entry {
         id,
         agent: request.agent(&origin.subject_id).clone(),
@@ -123,6 +132,7 @@ fn entry_mut(state: &mut Authority, id: Digest) -> Option<&mut Entry> {
     state.queue.iter_mut().find(|it| it.id == id)
 }
 
+/// Removes an entry from the queue, and returns it.
 fn take(state: &mut Authority, id: Digest) -> Option<Entry> {
     let index = state.queue.iter().position(|it| it.id == id)?;
     Some(state.queue.remove(index))
@@ -132,27 +142,32 @@ fn is_for_persons(state: &Authority, intent: IntentDigest) -> bool {
     state.intents.get(&intent).is_some_and(|it| it.intent.required_authority_variant == AuthorityVariant::Human)
 }
 
-/// Lets the agents of a ref take turns. An agent's nth entry goes behind its own entries, and before the first entry
-/// there that has a later turn than n. Entries that persons decide do not count.
+/// Inserts a new entry so that the agents of a ref take turns.
+///
+/// An agent's first entry on the ref has *turn* 1, its second entry has turn 2, and so on. The new entry goes behind
+/// all entries of the same agent, and from there in front of the first entry with a later turn. If there is no such
+/// entry, it goes to the end. Entries that persons decide are ignored.
 fn join(state: &mut Authority, new: Entry) {
-    let counts = |it: &Entry| {
+    let takes_turns = |it: &Entry| {
         it.request.land.resource == new.request.land.resource
             && !it.intents().any(|intent| is_for_persons(state, intent))
     };
-    let is_own = |it: &Entry| counts(it) && it.agent == new.agent;
-    let turn = state.queue.iter().filter(|it| is_own(it)).count() + 1;
-    let last_own = state.queue.iter().rposition(is_own);
+    let is_of_same_agent = |it: &Entry| takes_turns(it) && it.agent == new.agent;
+    let new_turn = state.queue.iter().filter(|it| is_of_same_agent(it)).count() + 1;
+    let last_of_same_agent = state.queue.iter().rposition(is_of_same_agent);
     let mut turns: BTreeMap<&SubjectId, usize> = BTreeMap::new();
-    let later = state.queue.iter().enumerate().filter(|(_, it)| counts(it)).find(|(index, it)| {
-        let own_turn = turns.entry(&it.agent).or_default();
-        *own_turn += 1;
-        *own_turn > turn && last_own.is_none_or(|last| *index > last)
+    let first_with_later_turn = state.queue.iter().enumerate().filter(|(_, it)| takes_turns(it)).find(|(index, it)| {
+        let entry_turn = turns.entry(&it.agent).or_default();
+        *entry_turn += 1;
+        *entry_turn > new_turn && last_of_same_agent.is_none_or(|last| *index > last)
     });
-    state.queue.insert(later.map_or(state.queue.len(), |(index, _)| index), new);
+    state.queue.insert(first_with_later_turn.map_or(state.queue.len(), |(index, _)| index), new);
 }
 
+/// Takes an intent or a review away from its entry. If the entry was waiting for persons, outside the line of entries
+/// that build on each other, it rejoins at the end of the queue.
 fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Option<()> {
-    let was_outside = is_for_persons(state, intent) && !state.is_approved(intent);
+    let was_waiting_for_persons = is_for_persons(state, intent) && !state.is_approved(intent);
     let has_failed = matches!(state.effect_of(intent), Some((EffectStage::Failed(_), _)));
     let entry = entry_mut(state, id)?;
     entry.push_retries += u32::from(has_failed);
@@ -161,7 +176,7 @@ fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Optio
     } else {
         entry.earlier_review = entry.review.take();
     }
-    if was_outside {
+    if was_waiting_for_persons {
         let entry = take(state, id)?;
         state.queue.push(entry);
     }

@@ -1,5 +1,9 @@
 //! The landing queue. docs/ARCHITECTURE.md has its rules.
 //!
+//! An agent's landing *request* is one *entry* of the queue. The git gate builds the request's commit, asks for checks,
+//! and freezes an intent. A request can need several intents, one after the other. It can also have a *review*: an
+//! intent by which persons approve the change, whichever commit finally lands it.
+//!
 //! - `plan` gives each request its next step.
 //! - `proposal` composes what a request proposes.
 //! - `stack` finds the parent of a request.
@@ -72,26 +76,27 @@ pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) ->
     }
 }
 
-/// The event that ends a request and its uncommitted intents.
+/// The event that ends a request, its uncommitted intents, and the review that its committed intent has used.
 pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
     let spent = spent_review(state, entry);
-    // A gate that refuses a committed landing must not claim it afterwards, with another service.
+    // After these ends, a committed intent that is still unclaimed must end too. Otherwise another service of the same
+    // gate could still claim the landing.
     let forbids_claim = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
         || (end.cause == RequestEnd::Stopped && escapes_stop(state, entry));
-    let is_refused = forbids_claim
+    let ends_all_intents = forbids_claim
         && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
     QueueEventV1 {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),
         ended_intents: entry
             .intents()
-            .filter(|it| is_refused || state.is_uncommitted(it) || Some(*it) == spent)
+            .filter(|it| ends_all_intents || state.is_uncommitted(it) || Some(*it) == spent)
             .collect(),
     }
 }
 
-/// Whether a stop that ends a request leaves its intent free. From [`TEAM_LEVEL`] on, a RED can name the review of a
-/// committed landing.
+/// Whether no stop covers the request's intent, although a stop ends the request. That can happen from [`TEAM_LEVEL`]
+/// on, when a RED names only the review of a committed landing.
 fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
     let live = entry.intent.and_then(|it| state.intents.get(&it));
     state.feature_level() >= TEAM_LEVEL && live.is_some_and(|it| state.stop_of(Act::Intent(it)).is_none())
@@ -104,14 +109,17 @@ pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) ->
     QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
 }
 
-/// The review that a committed intent has used. Below [`TEAM_LEVEL`], COMMIT has ended it without a leaf.
+/// The review that a committed intent has used. `None` if the request has no committed intent. Below [`TEAM_LEVEL`],
+/// COMMIT has already ended that review, but no leaf has recorded its end.
 fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
     state.effect_of(entry.intent?)?;
     entry.review.as_ref().map(|it| it.intent_digest)
 }
 
-/// Whether a request begins again after a failed push. A relay and a mission retry by themselves. A new epoch can be
-/// the reset of a stop that has come during the push.
+/// Whether the queue tries a request again after a failed push.
+///
+/// The queue does not retry for a relay or a mission, because those retry by themselves. Nor does it retry in a new
+/// epoch: a stop may have come during the push and been reset since, and a stop ends a request for good.
 fn retries_push(state: &Authority, entry: &Entry) -> bool {
     entry.push_retries < REQUEST_PUSH_RETRIES_MAX
         && entry.request.mission_id_optional.is_none()
@@ -119,7 +127,8 @@ fn retries_push(state: &Authority, entry: &Entry) -> bool {
         && entry.intent.is_some_and(|it| state.is_current(it))
 }
 
-/// Whether the forge account behind a request, if there is one, asks as the subject that persons have decided.
+/// Whether the constitution maps the request's forge account to the subject that the request names. True for a request
+/// that comes from no forge account.
 pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequestV1) -> bool {
     request.asker_optional.as_ref().is_none_or(|it| {
         let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
@@ -127,7 +136,7 @@ pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingReques
     })
 }
 
-/// The next request that ends without a command.
+/// The event for the first request that must end now without a command. `None` if all requests can go on.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     state.queue.iter().find_map(|entry| {
         let own_end = cause_of_end(state, entry).map(|(cause, refusal)| end(entry, cause, refusal));
@@ -147,10 +156,13 @@ fn end_with_parent(state: &Authority, entry: &Entry) -> Option<RequestEndV1> {
     Some(RequestEndV1 { remarks, ..end(entry, RequestEnd::Refused, None) })
 }
 
+/// Returns why the request must end now, and the refusal to report with that end. `None` if the request goes on.
 fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<Refusal>)> {
     let governance = state.governance.as_ref()?;
     let request = &entry.request;
     let now = state.clock.state_time;
+    // A final outcome ends the request at once, and a claimed landing always waits for its outcome. In all other cases,
+    // `claimable_until` is the deadline for the gate's claim, or `None` if the gate has nothing to claim.
     let claimable_until = match entry.intent.and_then(|it| state.effect_of(it)) {
         Some((EffectStage::Done(_), _)) => return Some((RequestEnd::Landed, None)),
         Some((EffectStage::Failed(_), _)) if retries_push(state, entry) => None,
@@ -163,7 +175,7 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
         Some((EffectStage::Withheld(_), _)) | None => None,
     };
     let intents = entry.intents().filter_map(|it| Some(&state.intents.get(&it)?.intent));
-    // A stop can cover the request through one of its intents, or without any.
+    // A stop can cover the request through one of its intents, or cover the request itself (the final `None`).
     let mut acts = intents.map(Some).chain([None]).map(|it| Act::Request(&entry.agent, request, it));
     if let Some(stop) = acts.find_map(|it| state.stop_of(it)).filter(|_| !Bug::RequestOutlivesStop.planted()) {
         return Some((RequestEnd::Stopped, Some(stop)));

@@ -1,4 +1,8 @@
-//! Gives each request its next step.
+//! Computes the next step of each landing request from the state. The git gate's service takes these steps.
+//!
+//! The *line* consists of the entries of one ref that are expected to land, in order. An entry that waits for persons,
+//! for a forge or for its parent stays *outside the line*, so that it holds up no other entry. An *exact* request lands
+//! the agent's own commit. For any other request, the gate builds a new commit.
 //!
 //! ```text
 //!   head ◀─ first entry ◀─ second entry ◀─ …      the line: each is built and checked on the one before
@@ -29,8 +33,8 @@ use crate::{declined, mission};
 /// The usual order is `List` → `Build` → `RequestCheck` → `Checks` → `Freeze` → `Decision` → `Move`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Step {
-    /// The gate builds it on this commit, or else on the head that the repository has. The flag is set if that commit
-    /// has not landed.
+    /// The gate builds the request on this commit, or with `None` on the head that it finds in the repository. The flag
+    /// is set if the commit has not landed yet.
     #[n(1)]
     Build(#[n(0)] Option<Bytes>, #[n(1)] bool),
     /// The gate requests the check with this digest.
@@ -39,7 +43,7 @@ pub enum Step {
     /// Runners run these checks.
     #[n(3)]
     Checks(#[n(0)] Vec<Name>),
-    /// This request comes first.
+    /// The request waits for the request with this id.
     #[n(4)]
     Behind(#[n(0)] Digest),
     /// A rollback, or a landing outside the queue, holds the ref.
@@ -66,7 +70,8 @@ pub enum Step {
     /// The relay opens the pull request of a mission, and waits for this many approvals on the forge.
     #[n(12)]
     Forge(#[n(0)] u32),
-    /// The gate lists the request's commits and lines, above this commit of its parent.
+    /// The gate lists the request's commits and changed lines. If the request has a parent, the list covers only what
+    /// is above this commit of the parent.
     #[n(13)]
     List(#[n(0)] Option<Bytes>),
     /// Like [`Step::Build`], for only the commits above this parent, which has landed.
@@ -75,18 +80,20 @@ pub enum Step {
 }
 
 impl Authority {
-    /// The requests on the chosen refs, each with its next step. Those of one ref are in their order.
+    /// The requests on the chosen refs, each with its next step. The requests of one ref are listed in the order in
+    /// which they get their turn.
     pub fn queue_plan(&self, is_chosen: impl Fn(&GitRef) -> bool) -> Vec<(&Entry, Step)> {
         let Some(governance) = &self.governance else {
             return Vec::new();
         };
         let mut entries = Vec::from_iter(self.queue.iter().filter(|it| is_chosen(&it.request.land.resource)));
-        // A landing that persons have approved for the present head does not wait for the line. Nor does a mission's
-        // exact commit, which any other landing would void together with its review.
-        let is_fixed =
+        // Entries that already have an intent come first, so a landing that persons have approved for the present head
+        // does not wait for the line. A mission's exact commit comes next, because any other landing would void that
+        // commit together with its review. The sort is stable, and `false` sorts first.
+        let is_exact_in_mission =
             |it: &Entry| it.request.mission_id_optional.is_some() && it.request.method == LandingMethod::Exact;
-        entries.sort_by_key(|it| (it.intent.is_none(), !is_fixed(it)));
-        // Each gate has its own line, so one without a service blocks no other.
+        entries.sort_by_key(|it| (it.intent.is_none(), !is_exact_in_mission(it)));
+        // Each gate has its own line, so a gate whose service is not running blocks no other gate.
         let mut lines: BTreeMap<(&GitRef, &SubjectId), Line> = BTreeMap::new();
         let planned = entries.into_iter().map(|entry| {
             let line = lines.entry((&entry.request.land.resource, &entry.request.executor_subject_id)).or_default();
@@ -106,8 +113,10 @@ impl Authority {
     }
 }
 
-/// Whether a request lands only on the head that it names. From [`TEAM_LEVEL`] on, any fast-forward will do for a plain
-/// exact request. Evidence and a mission's verdicts are about one base.
+/// Whether a request is *pinned*: it may land only on the head that it names. Only exact requests are pinned.
+///
+/// From [`TEAM_LEVEL`] on, an exact request may land as any fast-forward, unless it creates its ref, brings evidence or
+/// belongs to a mission. Evidence and a mission's verdicts hold only for one base.
 pub(crate) fn is_pinned(state: &Authority, entry: &Entry) -> bool {
     let request = &entry.request;
     let is_plain =
@@ -115,8 +124,8 @@ pub(crate) fn is_pinned(state: &Authority, entry: &Entry) -> bool {
     request.method == LandingMethod::Exact && (state.feature_level() < TEAM_LEVEL || !is_plain)
 }
 
-/// An earlier request with the same commit that still needs its check jobs. Otherwise the two would replace each
-/// other's jobs without end.
+/// Finds an earlier request in the plan that has the same landing as `entry`, and still needs its check jobs. `entry`
+/// must wait for that request, or the two would replace each other's jobs without end.
 fn user_of_same_jobs(plan: &[(&Entry, Step)], entry: &Entry) -> Option<Digest> {
     let needs_jobs = |it: &Step| {
         matches!(it, Step::RequestCheck(_) | Step::Checks(_) | Step::Reserved | Step::Freeze(_) | Step::End(_))
@@ -146,19 +155,23 @@ impl Line {
         self.length += 1;
     }
 
-    /// The step of an entry behind this line. It has `first` if the line is empty.
-    fn wait_or(&self, first: Step) -> Step {
-        self.last.as_ref().map_or(first, |(id, _)| Step::Behind(*id))
+    /// Returns `step_if_first` if the line is empty. Otherwise returns the step that waits for the line's last entry.
+    fn wait_or(&self, step_if_first: Step) -> Step {
+        self.last.as_ref().map_or(step_if_first, |(id, _)| Step::Behind(*id))
     }
 }
 
 /// How far the checks of a build are.
 #[derive(Default)]
 struct Checks {
+    /// The digest of the first check that the gate must still request.
     missing: Option<Digest>,
     running: Vec<Name>,
+    /// The receipt of a check that has failed and has no try left.
     failed: Option<Envelope>,
+    /// The digests of the receipts of the passed checks.
     passed: Vec<Digest>,
+    /// The blocks that the passed checks have reported.
     blocks: Vec<BlockScopeV1>,
 }
 
@@ -179,6 +192,7 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
+    /// Returns the entry's next step, and adds the entry to the line if it is expected to land.
     fn step(&self, line: &mut Line) -> Step {
         let state = self.state;
         let entry = self.entry;
@@ -206,6 +220,7 @@ impl Planner<'_> {
             _ if entry.intents_frozen >= REQUEST_INTENTS_MAX => self.refuse(Refusal::LimitExceeded),
             _ if let Some(step) = self.step_on_forge() => step,
             _ if self.lacks_runner() => self.step_outside_line(Purpose::Landing),
+            // The request has no review, and cannot land without persons.
             None if !decider(state, self.governance, entry).is_autonomous => {
                 let purpose = if approves_change(self.governance, entry) { Purpose::Review } else { Purpose::Landing };
                 self.step_outside_line(purpose)
@@ -214,7 +229,8 @@ impl Planner<'_> {
         }
     }
 
-    /// An entry is outside the line until its commits are known, and its parent has landed.
+    /// The step of an entry whose commits are not listed yet, or whose parent is still in the queue. Such an entry is
+    /// outside the line. `None` for all other entries.
     fn step_in_stack(&self) -> Option<Step> {
         let parent = self.state.parent_of(&self.entry.id);
         if self.state.is_unlisted(self.entry) {
@@ -223,7 +239,8 @@ impl Planner<'_> {
         Some(Step::Behind(self.state.request(&parent?.request_id)?.id))
     }
 
-    /// An entry that waits for its forge is outside the line. No pull request can create a ref.
+    /// The step of an entry that must wait, outside the line, for a pull request or approvals on its forge. `None` for
+    /// all other entries. A request that creates its ref never waits, because no pull request can create a ref.
     fn step_on_forge(&self) -> Option<Step> {
         let request = &self.entry.request;
         let repository = &request.land.resource.repository;
@@ -238,18 +255,20 @@ impl Planner<'_> {
         self.entry.request.method == LandingMethod::Exact
     }
 
-    /// Whether no runner may run a check for this agent. The entry would then hold up the line until it expires.
+    /// Whether a required check has no runner that may run it for this agent. Such an entry stays outside the line,
+    /// which it would otherwise hold up until it expires.
     fn lacks_runner(&self) -> bool {
-        let rules = self.governance;
+        let governance = self.governance;
         let request = &self.entry.request;
-        let mut needed = rules.constitution.checks_of(&request.land.resource);
+        let mut needed = governance.constitution.checks_of(&request.land.resource);
         needed.any(|check| {
-            let mut runners = check.runners.iter().filter_map(|it| rules.enrolled(it));
+            let mut runners = check.runners.iter().filter_map(|it| governance.enrolled(it));
             !request.waived_checks.contains(&check.name)
-                && !runners.any(|it| rules.may_check(it, check, &self.entry.agent))
+                && !runners.any(|it| governance.may_check(it, check, &self.entry.agent))
         })
     }
 
+    /// The step of an entry that already has the intent `digest`. An intent that can no longer land is dropped.
     fn step_of_intent(&self, digest: IntentDigest) -> Step {
         let state = self.state;
         let Some(live) = state.intents.get(&digest) else {
@@ -257,6 +276,7 @@ impl Planner<'_> {
         };
         let intent = &live.intent;
         let resource = state.resources.get(&self.entry.request.land.resource.id());
+        // `None` means that the intent is not committed yet.
         match state.effect_of(digest) {
             Some((EffectStage::Withheld(_) | EffectStage::Failed(_), _)) => Step::Drop(digest),
             Some((EffectStage::Unclaimed, _)) | None if !state.is_current(digest) => Step::Drop(digest),
@@ -287,9 +307,13 @@ impl Planner<'_> {
         self.step_in(&mut Line::default(), purpose)
     }
 
-    /// The step behind a line. A build for a review stays valid when the head moves, so a busy ref cannot starve it.
+    /// The step of an entry that comes next in this line. The entry needs a build on the line's last commit, or on the
+    /// ref's head if the line is empty.
+    ///
+    /// A build for a review stays valid when the head moves, so a busy ref cannot starve the review.
     fn step_in(&self, line: &mut Line, purpose: Purpose) -> Step {
         let land = &self.entry.request.land;
+        // Wait if the entry in front has no commit, if the line is full, or if an exact request names another base.
         let onto = match &line.last {
             Some((_, Some(commit))) if line.length < QUEUE_AHEAD_MAX && (!self.is_exact() || *commit == land.old) => {
                 Some(commit.clone())
@@ -315,6 +339,7 @@ impl Planner<'_> {
                 Some(review) => line.wait_or(Step::Drop(review)),
                 None => self.step_of_commit(line),
             },
+            // For an exact request, a conflict means that its commit is no fast-forward.
             BuildResult::Conflict(_) if self.is_exact() && !is_pinned(self.state, self.entry) => {
                 self.blame(line, self.end(RequestEnd::Refused, Refusal::StaleHead))
             }
@@ -326,6 +351,7 @@ impl Planner<'_> {
         }
     }
 
+    /// Returns the entry's review, if that review is about a change other than the one that was just built.
     fn review_of_another_change(&self, change: &Digest) -> Option<IntentDigest> {
         let review = self.entry.review.as_ref()?.intent_digest;
         let signed = self.state.intents.get(&review).and_then(|it| it.intent.change_optional.as_deref());
@@ -333,6 +359,7 @@ impl Planner<'_> {
         (!is_same && !Bug::ApprovalCoversAnyChange.planted()).then_some(review)
     }
 
+    /// The step of an entry whose build has made a commit: first its checks, and then the freeze of its intent.
     fn step_of_commit(&self, line: &mut Line) -> Step {
         let checks = self.entry.landing().map(|it| self.checks(&it)).unwrap_or_default();
         if checks.failed.is_some() {
@@ -351,7 +378,8 @@ impl Planner<'_> {
         step
     }
 
-    /// The results of the ref's own checks say which blocks add theirs.
+    /// Collects the state of all checks of a landing. The ref's own checks come first. Once they have passed, their
+    /// results list the touched blocks, and the checks of those blocks are added.
     fn checks(&self, land: &LandPayload) -> Checks {
         let rules = &self.governance.constitution;
         let mut checks = Checks::default();
@@ -370,23 +398,25 @@ impl Planner<'_> {
         if entry.request.waived_checks.contains(&check.name) {
             return;
         }
-        let own = state.requested(entry);
-        // Only the runner of a job for this change has built the commit again.
+        let requested = state.requested(entry);
+        // The runner must have rebuilt the commit, to confirm the gate's build. It does so only in a job that was
+        // queued for the same change. An exact request has no build to confirm, so any job for its landing will do.
         let is_usable = |job: &&CheckJob| {
             self.is_exact()
-                || job
-                    .queued
-                    .as_ref()
-                    .is_some_and(|(_, it)| (&it.base, &it.head, it.method) == (&own.base, &own.head, own.method))
+                || job.queued.as_ref().is_some_and(|(_, it)| {
+                    (&it.base, &it.head, it.method) == (&requested.base, &requested.head, requested.method)
+                })
         };
         let job = state.check_job(land, entry.request.base_optional.as_ref(), check).filter(is_usable);
-        // A new request tries a failed check again.
-        let is_own = |job: &&CheckJob| job.queued.as_ref().is_some_and(|(_, it)| *it == own);
+        // A failure counts only in this request's own job, so a new request tries a failed check again.
+        let is_for_this_request = |job: &&CheckJob| job.queued.as_ref().is_some_and(|(_, it)| *it == requested);
         let is_last_failure = |it: &&CheckResult| !it.has_passed && !it.has_try_left;
         if let Some(result) = job.and_then(|it| state.passed_check(it, &entry.agent)) {
             checks.passed.push(result.receipt.evidence_digest());
             checks.blocks.extend_from_slice(&result.blocks);
-        } else if let Some(result) = job.filter(is_own).and_then(|it| it.result.as_ref()).filter(is_last_failure) {
+        } else if let Some(result) =
+            job.filter(is_for_this_request).and_then(|it| it.result.as_ref()).filter(is_last_failure)
+        {
             checks.failed = Some(result.receipt.clone());
         } else if job
             .is_some_and(|it| state.open_check(it).is_some() && state.check_stopped_by(land, &it.requester).is_none())
@@ -397,7 +427,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Ends the request only if all that it was built on has landed.
+    /// Ends the request for a failure, but only if the line is empty. Otherwise the entry waits, because the failure
+    /// may be the fault of an entry in front of it.
     fn blame(&self, line: &Line, end: RequestEndV1) -> Step {
         let end = Step::End(Box::new(end));
         if Bug::BlamedForEarlierEntry.planted() { end } else { line.wait_or(end) }

@@ -1,4 +1,5 @@
-//! Composes the checks and the proposal of a request, as its agent would. So the gate chooses nothing.
+//! Composes the check requests and the proposal for a landing request, as the request's agent would. The journal does
+//! this when the git gate advances the request, so the gate cannot choose the grant, the evidence or who decides.
 
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
@@ -74,12 +75,16 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
 /// Who decides a request, as far as that is known before its checks.
 #[derive(Default)]
 pub(super) struct Decider {
+    /// The grant that the proposal names.
     grant: Option<GrantId>,
+    /// Whether the proposal asks persons to decide, because the agent has no usable grant.
     asks_persons: bool,
     /// Whether the request can land without persons.
     pub(super) is_autonomous: bool,
 }
 
+/// Works out who decides a request. `Decider::default()` names no grant, and leaves the request to the usual rules for
+/// a proposal without a grant.
 pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry) -> Decider {
     let request = &entry.request;
     let now = state.clock.state_time;
@@ -93,9 +98,9 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     if rules.reserves(&payload) || request.is_of_unmapped_account() {
         return Decider::default();
     }
-    let own = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
-    let mut reaching = own.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
-    if let Some((id, _)) = reaching.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
+    let agents_grants = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
+    let mut covering_grants = agents_grants.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
+    if let Some((id, _)) = covering_grants.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
         let is_autonomous = classified.variant != AuthorityVariant::Human
             && request.waived_checks.is_empty()
             && state.size_note(entry).is_none();
@@ -104,9 +109,10 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     if entry.review.is_some() || classified.clone().without_grant(payload.class()).variant == AuthorityVariant::Human {
         return Decider::default();
     }
-    let ended = reaching.next();
-    let is_canary_spent = ended.is_some_and(|(_, it)| it.left(now) == 0 && it.budget_left(now) > 0);
+    // Any grant that covers the landing has expired, or has no action left.
+    let unusable_grant = covering_grants.next();
+    let is_canary_spent = unusable_grant.is_some_and(|(_, it)| it.left(now) == 0 && it.budget_left(now) > 0);
     let asks_persons = request.asks_persons || is_canary_spent;
-    // With an ended grant, the refusal of the decision says what is wrong with it.
-    Decider { grant: ended.map(|(id, _)| *id).filter(|_| !asks_persons), asks_persons, is_autonomous: false }
+    // Unless persons are asked, name the unusable grant anyway. The refusal then says what is wrong with that grant.
+    Decider { grant: unusable_grant.map(|(id, _)| *id).filter(|_| !asks_persons), asks_persons, is_autonomous: false }
 }

@@ -1,4 +1,8 @@
-//! How long an approved review lasts. From [`TEAM_LEVEL`] on, only the end of its request spends it.
+//! Decides how long an approved review stays valid.
+//!
+//! A *review* is an intent by which persons approve the change of a landing request, and not one commit. A new autonomy
+//! epoch voids the review, unless the epoch comes from a harmless change of the organism. A new warning needs a new
+//! review. From [`TEAM_LEVEL`] on, COMMIT does not use the approval up: only the end of the request does.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
@@ -13,7 +17,7 @@ use crate::authority::{Authority, EffectStage};
 use crate::planted::Bug;
 
 impl Authority {
-    /// Whether a review from an earlier epoch holds in the epoch in force.
+    /// Whether a review from an earlier epoch has been carried into the current epoch.
     pub fn keeps_review(&self, review: &SovereignActionIntentV1) -> bool {
         let facts = review.request_optional.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
         let Some(governance) = &self.governance else { return false };
@@ -21,12 +25,13 @@ impl Authority {
         kept.is_some_and(|kept| kept == (review.digest(), governance.epoch.autonomy_epoch))
     }
 
-    /// Whether a review is live, and holds in the epoch in force.
+    /// Whether a review is live, and is either from the current epoch or has been carried into it.
     pub(super) fn holds(&self, review: IntentDigest) -> bool {
         self.is_current(review) || self.intents.get(&review).is_some_and(|it| self.keeps_review(&it.intent))
     }
 
-    /// Whether a committed landing uses this review, and can still move its ref. An answer would come too late.
+    /// Whether a committed landing uses this review, and can still move its ref. A person's answer to the review would
+    /// then come too late.
     pub(crate) fn is_in_use(&self, review: IntentDigest) -> bool {
         let entry = self.queue.iter().find(|entry| entry.review.as_ref().is_some_and(|it| it.intent_digest == review));
         entry.is_some_and(|it| self.is_committed(it)) && !Bug::CommittedReviewIsAnswered.planted()
@@ -40,7 +45,8 @@ impl Authority {
         }
     }
 
-    /// Whether the gate has missed the time to claim a landing. From [`TEAM_LEVEL`] on, the request goes on.
+    /// Whether the gate has missed the deadline to claim the landing, so that the request goes on with a new intent.
+    /// Always false below [`TEAM_LEVEL`], where the missed deadline ends the request.
     pub(super) fn has_lapsed(&self, entry: &Entry) -> bool {
         let effect = entry.intent.and_then(|it| self.effect_of(it));
         self.feature_level() >= TEAM_LEVEL
@@ -48,7 +54,8 @@ impl Authority {
     }
 }
 
-/// Whether a change of the organism leaves untouched all that persons have weighed: checks, rules, keys and persons.
+/// Whether a change of the organism is harmless for a review. It must not touch what the approving persons have relied
+/// on: checks, rules, keys and persons. Only promoting or renewing a grant, and adding an agent, are harmless.
 fn is_harmless(change: &ActionPayload) -> bool {
     if let ActionPayload::GrantChange(it) = change {
         return matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_));
@@ -91,28 +98,30 @@ pub(crate) fn warns_of_more(
 ) -> bool {
     let decliner =
         |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|decline| decline.decliner_optional.clone());
-    // The approval of a landing ends these warnings for all later ones.
-    let ended_warning = |it: &SovereignActionIntentV1| {
+    // These two warnings end for all later landings once persons approve one landing that carries them. So the review
+    // must have shown the same warning.
+    let one_time_warning = |it: &SovereignActionIntentV1| {
         let relation = it.declined_optional.as_ref().map(|decline| decline.relation);
         relation.filter(|relation| matches!(relation, DeclineRelation::Forgotten | DeclineRelation::NotUndone))
     };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
-        || ended_warning(intent).is_some_and(|it| Some(it) != ended_warning(review))
+        || one_time_warning(intent).is_some_and(|it| Some(it) != one_time_warning(review))
         || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
         || !has_read_notes(state, intent, review)
 }
 
-/// From [`TEAM_LEVEL`] on, only the sentences of the warnings count. Their logs differ on each head.
+/// Whether the review has shown every warning among the intent's notes. From [`TEAM_LEVEL`] on, only the kind and the
+/// sentence of a warning are compared, because its log differs on each head.
 fn has_read_notes(state: &Authority, intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
     if state.feature_level() < TEAM_LEVEL {
-        let read = Vec::from_iter(review.weakened_checks.iter().map(|(name, it)| (name, it.reasons())));
-        return intent.weakened_checks.iter().all(|(name, it)| read.contains(&(name, it.reasons())));
+        let shown = Vec::from_iter(review.weakened_checks.iter().map(|(name, it)| (name, it.reasons())));
+        return intent.weakened_checks.iter().all(|(name, it)| shown.contains(&(name, it.reasons())));
     }
-    let read = review.notes();
-    // The digest of the change covers the files that redefine a check.
+    let shown = review.notes();
+    // Skip the notes about redefined checks. The digest of the change already covers the files that define a check.
     let mut warnings =
         intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Redefined);
     warnings.all(|(check, note)| {
-        read.iter().any(|(name, it)| *name == check && it.kind == note.kind && it.text == note.text)
+        shown.iter().any(|(name, it)| *name == check && it.kind == note.kind && it.text == note.text)
     })
 }

@@ -1,4 +1,9 @@
-//! Stacked requests: from [`TEAM_LEVEL`] on, a request knows its own commits and its parent.
+//! Tracks stacked requests: landing requests that build on the commits of another request. They exist from
+//! [`TEAM_LEVEL`] on.
+//!
+//! The git gate first *lists* a request's commits. If one of them belongs to another request, that request is
+//! the *parent*, and only the commits above it are the child's *own*. A parent is either still open, or *rewritten*: it
+//! has landed as a rebase or squash, so the branch has its change but not its commits.
 //!
 //! ```text
 //!   branch ◀─ parent's commits ◀─ own commits        the child waits, and ends unless the parent lands
@@ -34,7 +39,8 @@ impl Authority {
         self.request_facts.get(id)?.parent.as_ref()
     }
 
-    /// A request as checks and intents name it. Its change begins above its parent.
+    /// The description of a request that its checks and intents carry. If the request has a parent and is not exact,
+    /// the base is the parent's commit, so that the change covers only the request's own commits.
     pub fn requested(&self, entry: &Entry) -> RequestedV1 {
         match self.parent_of(&entry.id).filter(|_| entry.request.method != LandingMethod::Exact) {
             Some(parent) => RequestedV1 { base: parent.commit.clone(), ..entry.requested() },
@@ -42,14 +48,15 @@ impl Authority {
         }
     }
 
-    /// Whether the gate must list the commits of a request. A new ref has no commit at which they would begin.
+    /// Whether the gate must still list the commits of a request. A request that creates its ref is never listed,
+    /// because it has no base at which the list would begin.
     pub(super) fn is_unlisted(&self, entry: &Entry) -> bool {
         self.feature_level() >= TEAM_LEVEL
             && !entry.request.land.old.0.is_empty()
             && self.request_facts.get(&entry.id).is_none_or(|it| it.own.is_none())
     }
 
-    /// The parent of a request, if that has ended without landing, or if a stop has undone its landing.
+    /// The parent of a request, if the parent has ended without landing, or if a stop has undone its landing.
     pub(super) fn lost_parent(&self, entry: &Entry) -> Option<&ParentV1> {
         let parent = self.parent_of(&entry.id).filter(|_| !Bug::ChildOutlivesParent.planted())?;
         (parent.landed_as_optional.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
@@ -61,24 +68,28 @@ impl Authority {
         [&entry.request.land.new].into_iter().chain(own.into_iter().flat_map(commits_in))
     }
 
-    /// Whether a request waits for another one, directly or through its parents.
+    /// Whether the request `id` is `ancestor` itself, or waits for `ancestor` through its chain of parents.
     fn descends_from(&self, id: Digest, ancestor: Digest) -> bool {
         let chain = std::iter::successors(Some(id), |it| Some(self.parent_of(it)?.request_id));
         chain.take(self.queue.len()).any(|it| it == ancestor)
     }
 
-    /// The open or rewritten request that has the newest of these commits.
+    /// Finds the parent of `entry`, whose listed commits are in `contents`. The parent is the open or rewritten request
+    /// that has the newest of those commits.
     pub(crate) fn find_parent(&self, entry: &Entry, contents: &ContentsV1) -> Option<ParentV1> {
         let land = &entry.request.land;
         let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
+        // A commit's depth is its index in that list: 0 for the head, and higher for older commits.
         let depths = BTreeMap::from_iter(commits.iter().enumerate().map(|(depth, it)| (*it, depth)));
+        // Each possible parent is a tuple: the depth of its newest shared commit, its id, and the commit as which it
+        // has landed.
         let landed = self.rewritten.iter().rev().filter(|it| it.branch == land.resource).filter_map(|it| {
             let depth = it.commits.iter().filter_map(|commit| depths.get(commit)).min()?;
             Some((*depth, it.request_id, Some(&it.landed_as)))
         });
         let others = self.queue.iter().filter(|it| it.request.land.resource == land.resource);
         let open = others.filter(|it| !self.descends_from(it.id, entry.id)).filter_map(|it| {
-            // A request that contains this whole change is no parent.
+            // At depth 0 the other request contains this request's head, and so its whole change. It is then no parent.
             let depth =
                 self.own_commits(it).filter_map(|commit| depths.get(commit)).min().filter(|depth| **depth > 0)?;
             Some((*depth, it.id, None))
@@ -88,7 +99,12 @@ impl Authority {
     }
 }
 
-/// Tells the other requests about the end of one. Call this while the request is in the queue.
+/// Updates the other requests when the request `id` ends. Call this while that request is still in the queue.
+///
+/// Its children record the commit as which it has landed, if it has. If it has ended as empty, they must be listed
+/// again instead. If it has been rewritten, the state remembers its commits, and other requests that share those
+/// commits must be listed again.
+///
 /// `None` is only an early return, and no error.
 pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Option<()> {
     if state.feature_level() < TEAM_LEVEL {
@@ -126,6 +142,7 @@ pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Op
     Some(())
 }
 
+/// Stores a rewritten request, and forgets the oldest ones while the stored commits exceed the limit.
 fn remember(state: &mut Authority, rewritten: Rewritten) {
     state.rewritten.push(rewritten);
     while state.rewritten.iter().map(|it| it.commits.len()).sum::<usize>() > REWRITTEN_COMMITS_MAX {

@@ -1,4 +1,7 @@
-//! The terms of named checks and of blocks.
+//! Renders named checks, blocks and the notes of a landing, for the summary that persons read before they decide.
+//!
+//! A *term* is one line of that summary: a name and a value. Persons sign the text, so the wording of a line must not
+//! change.
 
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
@@ -7,6 +10,8 @@ use redlatch_types::records::{
 
 use super::terms::{Term, list, term};
 
+/// The terms of one named check. The field `defining_paths` also encodes the check's options, so it is read through
+/// accessors.
 pub(super) fn check(it: &CheckV1) -> Vec<Term> {
     let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths: _, terms } = it;
     let mut shown = vec![
@@ -29,19 +34,22 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
 
 /// The lines about the redefined checks of a landing, and about its notes.
 pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
+    // A redefined check gets a bare line only if no note explains the redefinition.
     let unexplained = intent.redefined_checks.iter().filter(|it| !intent.has_note(it.as_str(), NoteKind::Redefined));
     let mut lines = Vec::from_iter(unexplained.map(|it| term(NoteKind::Redefined.label(), it)));
     if intent.has_tagged_notes() {
         lines.extend(intent.notes().into_iter().map(|(name, it)| term(it.kind.label(), format!("{name}: {it}"))));
         return lines;
     }
+    // The notes have the form from before feature level 11, which only lists weakened tests.
     for (name, tests) in &intent.weakened_checks {
         lines.extend(tests.reasons().into_iter().map(|it| term(NoteKind::Weakened.label(), format!("{name}: {it}"))));
     }
     lines
 }
 
-/// Whether a landing has a warning of feature level 11. The texts of earlier levels must stay as they are.
+/// Whether a landing has a warning in a *tagged* note, the form that notes have from feature level 11 on. A note about
+/// owners does not count. Older warnings do not count either, because their summaries must stay as they are.
 pub(super) fn has_tagged_warning(intent: &SovereignActionIntentV1) -> bool {
     intent.has_tagged_notes()
         && intent.notes().iter().any(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners)
@@ -58,19 +66,19 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         hosts,
         setup_hosts,
     } = it;
-    let listed = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
-    let reached = |name, hosts: &Vec<_>| {
+    let paths_term = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
+    let hosts_term = |name, hosts: &Vec<_>| {
         let text = format!("{} (any host on a runner with network = true)", list(&as_typed(hosts)));
         (!hosts.is_empty()).then(|| term(name, text))
     };
-    let setup = if setup_hosts.is_empty() { "  setup, with the network" } else { "  setup" };
+    let setup_label = if setup_hosts.is_empty() { "  setup, with the network" } else { "  setup" };
     let terms = [
-        reached("  command may reach", hosts),
+        hosts_term("  command may reach", hosts),
         ci_optional.as_ref().map(|it| term("  passes by", it)),
-        setup_optional.as_ref().map(|it| term(setup, it)),
-        reached("  setup may reach", setup_hosts),
-        listed("  setup cached by", dependency_paths),
-        listed("  tests", test_paths),
+        setup_optional.as_ref().map(|it| term(setup_label, it)),
+        hosts_term("  setup may reach", setup_hosts),
+        paths_term("  setup cached by", dependency_paths),
+        paths_term("  tests", test_paths),
         old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),
         needs_lfs.then(|| term("  Git LFS files", "have their content")),
     ];
@@ -91,6 +99,7 @@ pub(super) fn block(it: &BlockV1) -> Vec<Term> {
     terms
 }
 
+/// One line about a block that a landing touches: the block's versions, and the checks that have passed.
 pub(super) fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> String {
     let passed = Vec::from_iter(checks.iter().map(|(name, _)| name));
     format!(

@@ -1,8 +1,11 @@
-//! The class and the allowances of a kernel, for the root that signs it.
+//! Renders the class and the allowances of a kernel, for the holder of the root key to read before signing.
+//!
+//! The *class* says whether all parties share one server. An *allowance* is a permission that only the root can give.
+//! Both are stored as *marks* in the kernel's name.
 
 use redlatch_types::records::{Allowance, SafetyKernelV1};
 
-/// The kernel's name, and what its marks mean.
+/// The lines with the kernel's name, and with the meaning of its marks.
 pub(super) fn terms(kernel: &SafetyKernelV1) -> Vec<(&'static str, String)> {
     let mut terms = vec![("kernel", kernel.kernel_id.to_string())];
     if kernel.is_one_server() {
@@ -12,8 +15,9 @@ pub(super) fn terms(kernel: &SafetyKernelV1) -> Vec<(&'static str, String)> {
             "never act alone: persons decide every action"
         };
         terms.extend([("class", kernel.class().to_string()), ("agents", agents.to_owned())]);
-    } else if let Some(first) = kernel.grown_at() {
-        terms.push(("class", format!("{} from leaf {first} on", kernel.class())));
+    } else if let Some(first_leaf) = kernel.grown_at() {
+        // The organism began on one server, and has since grown to separate servers.
+        terms.push(("class", format!("{} from leaf {first_leaf} on", kernel.class())));
     }
     if kernel.allows(Allowance::ServedPasskeys) {
         terms.push((

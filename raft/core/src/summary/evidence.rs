@@ -1,4 +1,8 @@
-//! The terms of an evidence rule, of measurements and of releases.
+//! Renders an evidence rule, measurements and releases, for the summary that persons read before they decide.
+//!
+//! A *term* is one line of that summary: a name and a value. A *measurement* is a runner's count of the cases and
+//! errors of one agent or reviewer, whose *cohort* says which actions and resources are counted. A *spec* is the track
+//! record that the evidence rule requires.
 
 use redlatch_types::records::{
     BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1, ReleaseBuildV1,
@@ -100,7 +104,7 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
     terms
 }
 
-/// The names and values with which persons read a release candidate.
+/// The terms that show a release candidate to persons, each as a name and a value.
 pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
     let ManifestV1 {
         terms,
@@ -133,10 +137,11 @@ pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
     terms
 }
 
-/// The names and values with which persons read the evidence of an intent.
+/// The terms that show the evidence of an intent to persons, each as a name and a value.
 pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
     let MeasuredV1 { has_rule, measurements, manifest_optional } = it;
-    let verdict = match (has_rule, measurements.is_empty() && manifest_optional.is_none()) {
+    let has_no_evidence = measurements.is_empty() && manifest_optional.is_none();
+    let verdict = match (has_rule, has_no_evidence) {
         (false, _) => "not measured, because the constitution has no evidence rule",
         (true, true) => "not measured, because persons still decide each action",
         (true, false) => "meets the evidence rule",
@@ -158,17 +163,19 @@ fn measurement(it: &MeasurementV1) -> Vec<Term> {
         term("  leaves", format!("from {} before {}, root {}", it.first_leaf, end.size, end.root)),
         term("  counts until", rfc3339(it.expires_at)),
     ];
-    for ((action, scope), it) in cohort.parts().zip(&it.counts) {
+    for ((action, scope), counts) in cohort.parts().zip(&it.counts) {
         terms.extend([
             term("  for", format!("{action} on {} {}*", scope.repository, scope.ref_prefix)),
-            term("  cases", it.cases),
-            term("  approvals", it.approvals),
-            term("  errors", it.errors),
-            term("  upper bound", percent(upper_bound_ppm(it.errors, it.trials(cohort.role)))),
+            term("  cases", counts.cases),
+            term("  approvals", counts.approvals),
+            term("  errors", counts.errors),
+            term("  upper bound", percent(upper_bound_ppm(counts.errors, counts.trials(cohort.role)))),
         ]);
         terms.push(match cohort.role {
-            CaseRole::Agent => term("  errors in the latest actions", format!("{} of {}", it.recent_errors, it.recent)),
-            CaseRole::Reviewer => term("  cases of high risk", it.high_risk),
+            CaseRole::Agent => {
+                term("  errors in the latest actions", format!("{} of {}", counts.recent_errors, counts.recent))
+            }
+            CaseRole::Reviewer => term("  cases of high risk", counts.high_risk),
         });
     }
     terms

@@ -1,9 +1,9 @@
 //! The text that a person reads before they decide. Every node renders the same bytes.
 //!
 //! The challenge that the authenticator signs covers these bytes. So an approval does not count if
-//! a page or tool has shown another text. The text first names the action and its proposer. It then
+//! a page or tool has shown a different text. The text first names the action and its proposer. It then
 //! lists every term that the action would put into force, so that a person approves what they have
-//! read and not a digest.
+//! read and not a digest. A *term* is one line of that list: a name and a value.
 
 mod checks;
 mod class;
@@ -83,7 +83,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     text
 }
 
-/// The names and values with which the summary of an action ends.
+/// The terms that an action would put into force, each as a name and a value. They are the last lines of its summary.
 pub fn terms_of(payload: &ActionPayload) -> Vec<(&'static str, String)> {
     terms::of(payload)
 }
@@ -170,7 +170,12 @@ fn roster_change(change: &RosterPayload) -> String {
         RosterPayload::Join(node) => {
             let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
             let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
-            format!("node {} ({}) {step}{}", node.node_id, node.name, to_compare(node.admission_optional.as_deref()))
+            format!(
+                "node {} ({}) {step}{}",
+                node.node_id,
+                node.name,
+                fingerprint_clause(node.admission_optional.as_deref())
+            )
         }
         RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
         RosterPayload::Builds(it) => {
@@ -235,7 +240,7 @@ fn subject_change(change: &SubjectPayload) -> String {
                 "admit {} as {}{}",
                 subject.subject_id,
                 subject.actor_kind,
-                to_compare(subject.admission_optional.as_deref())
+                fingerprint_clause(subject.admission_optional.as_deref())
             );
             for key in &it.human_keys {
                 text += &format!(", and the passkey {}", key.fingerprint());
@@ -249,19 +254,20 @@ fn subject_change(change: &SubjectPayload) -> String {
             "add realm {} with effector {}{}",
             it.repository.name,
             it.gate.subject_id,
-            to_compare(it.gate.admission_optional.as_deref())
+            fingerprint_clause(it.gate.admission_optional.as_deref())
         ),
         SubjectPayload::AddRepository(it) => format!(
             "add repository {}{} with gate {}{}",
             it.repository.name,
             if it.constitution_optional.is_some() { " and its rules" } else { "" },
             it.gate.subject_id,
-            to_compare(it.gate.admission_optional.as_deref())
+            fingerprint_clause(it.gate.admission_optional.as_deref())
         ),
     }
 }
 
-/// The fingerprint that persons compare with the newcomer's, as the end of a sentence.
-fn to_compare(admission: Option<&AdmissionV1>) -> String {
+/// A clause for the end of a sentence, with the fingerprint that persons compare with the newcomer's own. Empty without
+/// an admission.
+fn fingerprint_clause(admission: Option<&AdmissionV1>) -> String {
     admission.map_or_else(String::new, |it| format!(", with the fingerprint {}", it.fingerprint()))
 }

@@ -1,10 +1,11 @@
-//! The lines about an intent's landing request, and about the approval of its change.
+//! Renders the lines of a summary that concern the landing queue: an intent's landing request, the review in which
+//! persons approve its change, and the rules for pull requests on a forge.
 
 use redlatch_types::records::{ChangeApprovalV1, ForgeRulesV1, SovereignActionIntentV1};
 
 use super::head;
 
-/// Persons sign this sentence, so it must never change.
+/// Tells persons where their approval of a change stays valid. They sign this sentence, so it must never change.
 const HOLDS: &str = "on any head where the touched paths, the commit messages and the files that define checks are the \
                      same, if all checks pass there";
 
@@ -14,11 +15,13 @@ pub(super) fn terms(intent: &SovereignActionIntentV1) -> Vec<(&'static str, Stri
         Vec::from_iter(request.map(|it| ("request", format!("{} ({} {})", it.request_id, it.method, head(&it.head)))));
     terms.extend(intent.asker().map(|it| ("asked by", it.signed_text())));
     match intent.change_optional.as_deref() {
+        // The intent is a review. `earlier` is the request's previous review, if it had one.
         Some(ChangeApprovalV1::Review(change, earlier)) => {
             terms.extend([("change", change.to_string()), ("approval holds", HOLDS.to_owned())]);
             let shown = earlier.iter().map(|it| format!("{}..{}", head(&it.land.old), head(&it.land.new)));
             terms.extend(shown.map(|it| ("shown before as", it)));
         }
+        // The intent is the final landing, and relies on an approved review.
         Some(ChangeApprovalV1::Approved(change, review)) => {
             terms.extend([("change", change.to_string()), ("approved in", review.intent_digest.to_string())]);
         }

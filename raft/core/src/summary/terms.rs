@@ -1,4 +1,5 @@
-//! The terms that a change would put into force, for the person who decides. Each term is one line.
+//! Renders the terms that a change would put into force, for the person who decides. Each term is one line of the
+//! summary. Most functions are named after the record that they render.
 //!
 //! The functions destructure each record field by field. So a new field does not compile until it
 //! has a text here.
@@ -138,9 +139,9 @@ fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> 
 }
 
 fn call(it: &CallV1) -> Vec<Term> {
-    // The first lines of the summary name the action.
+    // The action is left out, because the first lines of the summary name it. So are the *marks*, the special arguments
+    // about repeats: the definition already has the rule, and a note shows a request for a second run.
     let CallV1 { action: _, definition_digest, arguments, inputs } = it.without_marks();
-    // The definition has the rule about repeats, and a note has the request for a second run.
     let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
     let inputs =
         inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));
@@ -192,6 +193,7 @@ fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
 }
 
 fn clause(it: &PolicyClauseV1) -> Vec<Term> {
+    // Owner rules are stored as specially marked policy clauses.
     if let Some(rule) = it.owner_rule() {
         return vec![term("owners of", rule)];
     }
@@ -218,8 +220,8 @@ fn activation(it: &ModePayload) -> Vec<Term> {
 }
 
 fn promotion(it: &PromotionPayload) -> Vec<Term> {
-    let PromotionPayload { grant: it, replaces_optional, dataset_digest, rollback_digest } = it;
-    let mut terms = grant(it);
+    let PromotionPayload { grant: new_grant, replaces_optional, dataset_digest, rollback_digest } = it;
+    let mut terms = grant(new_grant);
     let replaces = replaces_optional.map_or_else(|| "none".to_owned(), |id| id.to_string());
     terms.extend([
         term("replaces grant", replaces),
@@ -332,9 +334,9 @@ fn human_key(it: &HumanKeyV1) -> Vec<Term> {
         term("counter", counter),
         term("may be copied", yes_or_no(*backup_eligible)),
     ];
-    // Without a line for keys of the first relying party, the text is that of earlier builds.
-    let other = relying_party_optional.iter();
-    terms.extend(other.map(|rp_id| term("made for", rp_id)));
+    // A key of the first relying party gets no such line, so that its text is the same as in earlier builds.
+    let other_relying_party = relying_party_optional.iter();
+    terms.extend(other_relying_party.map(|rp_id| term("made for", rp_id)));
     terms
 }
 
@@ -380,7 +382,7 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
     [terms, admission(admission_optional.as_deref())].concat()
 }
 
-/// Without an admission there is no line, so that the text is that of earlier builds.
+/// The terms of an admission. Empty for `None`, so that the text is the same as in earlier builds.
 fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
     let Some(it) = it else {
         return Vec::new();
@@ -408,7 +410,7 @@ fn admit(it: &AdmitPayload) -> Vec<Term> {
 fn repository(it: &RepositoryPayload) -> Vec<Term> {
     let RepositoryPayload { repository: RepositoryV1 { name, url }, gate, subjects, constitution_optional } = it;
     let mut terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
-    // The journal refuses every other difference from the constitution in force.
+    // Show only the new repository's rules. The journal refuses a bundled constitution that changes anything else.
     if let Some(next) = constitution_optional {
         terms.extend(next.protections.iter().filter(|it| it.repository == *name).flat_map(protection));
         terms.extend(next.checks.iter().filter(|it| it.repository == *name).flat_map(check));
@@ -477,16 +479,18 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
     terms.extend(party("sentinel", sentinel));
     terms.extend(admission(roster.sentinel_admission().as_ref()));
     terms.extend(party("actuator", actuator));
+    // The actuator's admission stores its address for REDs in the field for the peer address, so rename that line.
     let lines = admission(roster.actuator_admission().as_ref()).into_iter();
     terms.extend(lines.map(|(name, value)| (if name == PEER_ADDRESS { "address for REDs" } else { name }, value)));
     terms.extend(listed_builds(builds));
-    let old = old_outbox_root_optional.map_or_else(|| "none".to_owned(), |it| it.to_string());
-    terms.push(term("end of the old outbox", old));
+    let old_outbox_root = old_outbox_root_optional.map_or_else(|| "none".to_owned(), |it| it.to_string());
+    terms.push(term("end of the old outbox", old_outbox_root));
     terms.extend(persons_optional.iter().flat_map(replaced_persons));
     terms
 }
 
-/// The old and new keys. The admissions appear with their parties.
+/// The old and new keys of the replaced parties. The admissions of sentinel and actuator are left out here, because
+/// `of_root_act` prints them with those parties.
 fn replacement(it: &ReplacementV1) -> Vec<Term> {
     let ReplacementV1 { roster_epoch: _, kept, parties, sentinel_optional: _, actuator_optional: _ } = it;
     let mut terms = vec![term("last kept head", format!("{} leaves, root {}", kept.size, kept.root))];
@@ -498,7 +502,7 @@ fn replacement(it: &ReplacementV1) -> Vec<Term> {
     terms
 }
 
-/// How the journal goes on after its loss.
+/// The terms of a recovery: which leaves the new history keeps, and what it takes over from the lost leaves.
 fn recovery(it: &RecoveryV1) -> Vec<Term> {
     let RecoveryV1 {
         history,
@@ -534,12 +538,12 @@ fn recovery(it: &RecoveryV1) -> Vec<Term> {
     terms
 }
 
-/// The builds of the later list that the earlier one does not have.
+/// The terms for adding builds to a party's list. They show the builds that only the later list has.
 fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
     let AddedPinV1 { party, earlier, later } = it;
-    let known = builds::parse(&earlier.0).unwrap_or_default();
-    let all = builds::parse(&later.0).unwrap_or_default();
-    let new = all.iter().filter(|build| !known.contains(build));
+    let earlier_builds = builds::parse(&earlier.0).unwrap_or_default();
+    let later_builds = builds::parse(&later.0).unwrap_or_default();
+    let new = later_builds.iter().filter(|build| !earlier_builds.contains(build));
     let mut terms = vec![term("more builds for", party)];
     terms.extend(new.map(|build| term("  new build", build)));
     terms.push(term("  list before", Digest::of(&earlier.0)));
@@ -547,7 +551,8 @@ fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
     terms
 }
 
-/// The entries of `allowed` that only the later policy has.
+/// The terms for adding repositories to a party's policy. They show the entries of the policy's list `allowed` that
+/// only the later policy has.
 fn repositories_to_add(it: &AddedPinV1) -> Vec<Term> {
     let AddedPinV1 { party, earlier, later } = it;
     let new = it.added_repositories().unwrap_or_default();
@@ -628,8 +633,8 @@ pub(super) fn term(name: &'static str, value: impl Display) -> Term {
     (name, value.to_string())
 }
 
-/// The items, or `nothing` for an empty list. An empty list allows nothing, so a person
-/// must read it that way.
+/// The items, separated by commas. An empty list allows nothing, so it is shown as the word `nothing`, and not as a
+/// blank that a person could take for "no limit".
 pub(super) fn list<T: Display>(items: &[T]) -> String {
     joined(items.iter().map(ToString::to_string))
 }

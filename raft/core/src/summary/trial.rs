@@ -1,4 +1,8 @@
-//! The trial of a proposed check. The proposer states its verdict as a digest among the evidence of the intent.
+//! Shows persons the result of the *trial* of a proposed check.
+//!
+//! In a trial, the proposer runs the check on the head of the default branch, and on a copy whose source files are
+//! broken on purpose. The proposer states the verdict by adding a digest of it to the intent's evidence. The summary
+//! finds the verdict again by computing the digest of each possible verdict.
 
 use redlatch_types::Digest;
 use redlatch_types::records::{ActionPayload, CheckV1, SovereignActionIntentV1};
@@ -40,16 +44,18 @@ impl TrialVerdict {
     }
 }
 
-/// One line for each verdict that an amendment states. Only a check with terms has one, because builds below feature level 10
-/// write no such line.
+/// Returns one line for each verdict that an amendment states. Only a check with terms gets a line. Builds below
+/// feature level 10 write no such lines, and for a check without terms they must render the same text as this build.
 pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
     use TrialVerdict::{BrokenPasses, HeadFails, NoSources, NoTests, Sound};
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();
     };
     let checks = amend.constitution.checks.iter().filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
-    let all = checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses, NoTests].map(|it| (check, it)));
-    let known = all.filter(|(check, it)| *it != NoTests || check.has_options());
-    let stated = known.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
+    let all_verdicts =
+        checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses, NoTests].map(|it| (check, it)));
+    // `NoTests` is recognised only for a check with options, which exist from feature level 11 on.
+    let possible = all_verdicts.filter(|(check, it)| *it != NoTests || check.has_options());
+    let stated = possible.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
     stated.map(|(check, it)| format!("check {} {}", check.name, it.text())).collect()
 }

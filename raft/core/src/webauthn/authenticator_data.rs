@@ -1,8 +1,9 @@
-//! authenticatorData (WebAuthn §6.1). Its first 37 bytes decide: relying party, flags and counter.
+//! Reads and checks authenticatorData (WebAuthn §6.1), the part of an assertion that the authenticator writes. Only its
+//! first 37 bytes matter: the hash of the relying party, the flags and the counter.
 //!
-//! Extensions may follow. redlatch asks for none and ignores them, as §7.2 demands of outputs
-//! without a request. The signature covers them, but no rule reads them. So two readers cannot
-//! disagree about the rest.
+//! Extensions may follow. redlatch requests no extension, so it ignores them, as §7.2 demands for outputs that were not
+//! requested. The signature covers them, but no rule reads their values. So two readers cannot disagree about what
+//! those bytes mean.
 
 use redlatch_types::Digest;
 
@@ -52,7 +53,7 @@ pub(super) struct AuthenticatorData {
 }
 
 impl AuthenticatorData {
-    /// Reads the fixed part of `bytes`.
+    /// Reads the fixed part of `bytes`. Refuses data that announces a new credential, which only a registration may do.
     pub(super) fn read(bytes: &[u8]) -> Result<AuthenticatorData, AssertionRefused> {
         let truncated = AssertionRefused::AuthenticatorDataTruncated;
         let (rp_id_hash, rest) = bytes.split_first_chunk::<32>().ok_or(truncated)?;
@@ -82,7 +83,7 @@ impl AuthenticatorData {
         Ok(())
     }
 
-    /// Checks the rules of §7.2 steps 14 to 19.
+    /// Checks the rules of §7.2 steps 14 to 19. `backup_eligible` is the flag with which the credential was enrolled.
     pub(super) fn check(&self, rp_id: &str, backup_eligible: bool) -> Result<(), AssertionRefused> {
         if self.rp_id_hash != Digest::of(rp_id.as_bytes()) {
             return Err(AssertionRefused::WrongRelyingParty);

@@ -3,6 +3,9 @@
 //! WebAuthn §2 lets every decoder refuse other forms. Canonical means: shortest heads, definite
 //! lengths, no tags, ascending and unique keys, and at most four levels. Below feature level 7 the
 //! extensions of an assertion must have this form. From that level on they are ignored.
+//!
+//! Each CBOR item begins with a *head*: a major type in the top three bits of the first byte, and an *argument*, such
+//! as a number or a length.
 
 /// Levels of nesting (CTAP 2.1 §8, *Message Encoding*).
 const DEPTH_MAX: u8 = 4;
@@ -21,29 +24,30 @@ pub(super) fn is_map_by_name(bytes: &[u8]) -> bool {
     let Some((major, pairs, mut rest)) = head(bytes) else {
         return false;
     };
-    let mut last: &[u8] = &[];
+    let mut previous_key: &[u8] = &[];
     for _ in 0..pairs {
         let Some((key, after)) = pair(rest, 1) else {
             return false;
         };
-        if key[0] >> 5 != TEXT || key <= last {
+        // Each key must be text, and its encoding must be greater than that of the previous key.
+        if key[0] >> 5 != TEXT || key <= previous_key {
             return false;
         }
-        last = key;
+        previous_key = key;
         rest = after;
     }
     major == MAP && rest.is_empty()
 }
 
-/// The encoded key of a pair, and the bytes after its value.
+/// Reads one key and value of a map. Returns the encoded key, and the bytes after the value.
 fn pair(bytes: &[u8], depth: u8) -> Option<(&[u8], &[u8])> {
     let after_key = item(bytes, depth)?;
     let key = &bytes[..bytes.len() - after_key.len()];
     Some((key, item(after_key, depth)?))
 }
 
-/// The bytes after one canonical item. `None` if the item is not canonical. An item takes at least
-/// one byte, so a long array ends.
+/// Skips one item, and returns the bytes after it. `None` if the item is not canonical. Each item takes at least one
+/// byte, so the loop over an array that claims a huge length still ends with the input.
 fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
     let (major, argument, rest) = head(bytes)?;
     if matches!(major, ARRAY | MAP) && depth >= DEPTH_MAX {
@@ -59,6 +63,7 @@ fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
         }
         ARRAY => (0..argument).try_fold(rest, |rest, _| item(rest, depth + 1)),
         MAP => {
+            // The fold carries the previous key, because the keys must ascend.
             let empty: &[u8] = &[];
             let (_, rest) = (0..argument)
                 .try_fold((empty, rest), |(last, rest), _| pair(rest, depth + 1).filter(|(key, _)| *key > last))?;
@@ -68,12 +73,14 @@ fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
     }
 }
 
-/// Major type, argument and the bytes after them. `None` unless the argument has its shortest form.
+/// Reads the head of an item. Returns its major type, its argument and the bytes after the head. `None` unless the
+/// argument has its shortest form.
 /// For simple values and floats the argument has no meaning.
 fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
     let (&first, rest) = bytes.split_first()?;
     let major = first >> 5;
     let info = first & 0x1f;
+    // Up to 23, `info` is the argument itself. 24 to 27 announce an argument of 1, 2, 4 or 8 bytes.
     let width = match info {
         0..=23 => 0,
         24..=27 => 1usize << (info - 24),

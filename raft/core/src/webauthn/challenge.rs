@@ -1,9 +1,10 @@
-//! The challenge that a person signs. It covers one decision on one intent, as the person read it.
+//! Computes the challenge that a person's passkey signs. The challenge covers one decision on one intent, and the text
+//! that the person has read about that intent.
 
 use redlatch_types::records::Text;
 use redlatch_types::{Digest, IntentDigest, Scope, SubjectId};
 
-/// The domain of this hash. No other hash uses it.
+/// The prefix (*domain*) that sets an approval's hash apart. No other hash uses it.
 const DOMAIN: &[u8] = b"redlatch/v1/human-challenge\0";
 /// The domain of a decline. No other hash uses it.
 const DECLINE_DOMAIN: &[u8] = b"redlatch/v1/human-decline\0";
@@ -12,7 +13,7 @@ const DECLINE_DOMAIN: &[u8] = b"redlatch/v1/human-decline\0";
 /// allows one use, the frozen intent, the exact bytes that the person read, and the approver. So an
 /// approval counts for nothing else.
 ///
-/// All parts but the last have a fixed length, and the last one follows its length. So two
+/// All parts but the last have a fixed length, and the last part is prefixed with its length. So two
 /// different lists of parts never have the same bytes.
 pub fn challenge(
     scope: &Scope,
@@ -35,7 +36,7 @@ pub fn challenge(
 }
 
 /// What a person signs to decline, instead of the approval's challenge. It binds the reason too.
-/// Its domain is another one, so a decline is never an approval, nor the other way round.
+/// The hash has a different domain, so a signed decline never counts as an approval, nor the other way round.
 pub fn decline_challenge(approval_challenge: &Digest, reason: &Text) -> Digest {
     let reason = reason.as_str().as_bytes();
     Digest::of_parts(&[DECLINE_DOMAIN, approval_challenge.as_bytes(), &(reason.len() as u64).to_be_bytes(), reason])

@@ -1,4 +1,5 @@
-//! clientDataJSON (WebAuthn §5.8.1): what the browser was asked, and on which page.
+//! Checks clientDataJSON (WebAuthn §5.8.1), in which the browser states what it was asked, and on which page.
+//! Assertions and registrations both use this check.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,8 +13,8 @@ pub(super) const ASSERTION: &str = "webauthn.get";
 /// `type` of a registration.
 pub(super) const REGISTRATION: &str = "webauthn.create";
 
-/// Checks the rules of §7.2 steps 9 to 13, which are those of §7.1 steps 7 to 11 with another
-/// `type`. Other members are ignored if they are well formed, as the specification asks.
+/// Checks the rules of §7.2 steps 9 to 13 for an assertion. The rules for a registration (§7.1 steps 7 to 11) differ
+/// only in `type`. Other members are ignored if they are well formed, as the specification asks.
 pub(super) fn check(
     bytes: &[u8],
     expected_type: &str,
@@ -24,21 +25,21 @@ pub(super) fn check(
         Fault::Malformed => AssertionRefused::ClientDataMalformed,
         Fault::DuplicateName => AssertionRefused::DuplicateName,
     })?;
-    let mut text = |name: &str| match members.remove(name) {
+    let mut take_text = |name: &str| match members.remove(name) {
         Some(Value::Text(text)) => Ok(text),
         _ => Err(AssertionRefused::ClientDataMalformed),
     };
-    let kind = text("type")?;
-    let signed = text("challenge")?;
-    let origin = text("origin")?;
+    let kind = take_text("type")?;
+    let signed_challenge = take_text("challenge")?;
+    let origin = take_text("origin")?;
     if kind != expected_type {
         return Err(AssertionRefused::WrongType);
     }
     // The decoder refuses padding, the other alphabet, and unused bits that are set in the last
     // character.
-    let signed = URL_SAFE_NO_PAD.decode(signed).ok();
-    let signed = signed.and_then(|bytes| bytes.try_into().ok());
-    if Digest(signed.ok_or(AssertionRefused::ChallengeMalformed)?) != *challenge {
+    let signed_challenge = URL_SAFE_NO_PAD.decode(signed_challenge).ok();
+    let signed_challenge = signed_challenge.and_then(|bytes| bytes.try_into().ok());
+    if Digest(signed_challenge.ok_or(AssertionRefused::ChallengeMalformed)?) != *challenge {
         return Err(AssertionRefused::WrongChallenge);
     }
     if !origins.contains(&origin.as_str()) {

@@ -98,7 +98,7 @@ impl Reader<'_> {
         Ok(value)
     }
 
-    /// Reads an object. `keep` takes each member and returns whether its name is new.
+    /// Reads an object at the nesting level `depth`. `keep` takes each member and returns whether its name is new.
     fn members(&mut self, depth: u8, mut keep: impl FnMut(String, Value) -> bool) -> Result<(), Fault> {
         self.open(b'{', depth)?;
         if self.skip_byte(b'}') {
@@ -158,7 +158,8 @@ impl Reader<'_> {
         let mut decoded = String::new();
         loop {
             let start = self.position;
-            // UTF-8 sequences never contain the bytes of quotes, backslashes or control characters.
+            // Scanning bytes is safe: no multi-byte UTF-8 sequence contains the byte of a quote, a backslash or a
+            // control character. So the slice below never splits a character.
             while !matches!(self.peek(), None | Some(b'"' | b'\\' | 0..0x20)) {
                 self.position += 1;
             }

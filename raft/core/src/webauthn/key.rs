@@ -1,18 +1,18 @@
 //! Public keys of credentials: ES256, EdDSA and RS256, in COSE encoding (RFC 9053 §7, RFC 8230 §4).
 //!
 //! WebAuthn requires the canonical CBOR of a COSE key with the required parameters only (§6.5.1.1).
-//! So each kind has exactly one layout, and only the coordinates or the modulus vary. The code
-//! compares this layout. That excludes compressed points, other curves, algorithms, orders and
-//! lengths, and private parts.
+//! So each kind has exactly one layout, and only the coordinates or the modulus vary. The code therefore parses no
+//! CBOR, and compares the bytes with this layout. That excludes compressed points, private parts, other curves and
+//! algorithms, and any other order or length of the parameters.
 //!
-//! ES256 accepts both signatures `(r, s)` and `(r, -s)`, because authenticators make either. Anyone
+//! ES256 accepts both signatures `(r, s)` and `(r, -s)`, because authenticators produce both. Anyone
 //! can turn one into the other. That does no harm, because an approval is identified by its
 //! challenge and not by its signature bytes, and each challenge is used once. The DER encoding of
 //! each signature is unique. Ed25519 signatures go through the one verification function of
 //! redlatch.
 //!
 //! RS256 is for Windows Hello, which often has no other algorithm. Its exponent is always 65537, so
-//! a signature is cheap to check and cannot be forged as with an exponent of 3.
+//! a signature is cheap to check, and the forgeries that an exponent of 3 allows do not work.
 
 use std::ops::RangeInclusive;
 
@@ -88,6 +88,7 @@ impl CredentialKey {
         let (x, rest) = rest.split_first_chunk::<32>().ok_or(bad)?;
         let rest = rest.strip_prefix(&ES256_Y).ok_or(bad)?;
         let (y, rest) = rest.split_first_chunk::<32>().ok_or(bad)?;
+        // 0x04 is the SEC1 tag of an uncompressed point.
         let point = [&[0x04], x.as_slice(), y.as_slice()].concat();
         Ok((CredentialKey::es256(&point)?, rest))
     }
@@ -147,7 +148,7 @@ impl CredentialKey {
             }
             Kind::EdDsa(key) => [EDDSA_X.as_slice(), key.as_bytes()].concat(),
             Kind::Rs256(modulus) => {
-                // The constructor limits the length.
+                // The constructor limits the length, so it always fits into two bytes.
                 let length = u16::try_from(modulus.len()).unwrap_or(u16::MAX);
                 let length = length.to_be_bytes();
                 [&RS256_N[..], &length[..], modulus.as_slice(), &RS256_E[..]].concat()
@@ -187,7 +188,7 @@ fn rs256_holds(modulus: &[u8], message: &[u8], signature: &[u8]) -> bool {
     rsa::PublicKey::new(modulus, RSA_EXPONENT.into()).and_then(verify).is_ok()
 }
 
-/// Without the library no signature holds.
+/// Without the feature `rs256`, the RSA library is not linked, and every RS256 signature is refused.
 #[cfg(not(feature = "rs256"))]
 fn rs256_holds(_: &[u8], _: &[u8], _: &[u8]) -> bool {
     false

@@ -16,7 +16,7 @@ use super::{AssertionRefused, CLIENT_DATA_LEN_MAX, CREDENTIAL_ID_LEN_MAX, Creden
 
 /// Longest authenticatorData of a registration. The longest credential id and key need less.
 const REGISTRATION_DATA_LEN_MAX: usize = 4_096;
-/// Position of the flags.
+/// Index of the flags byte in the authenticator data.
 const FLAGS: usize = 32;
 
 /// A new credential, not enrolled yet.
@@ -41,16 +41,16 @@ pub enum RegistrationRefused {
     /// The client data cannot be read.
     #[error("The client data is not a JSON object with the required members.")]
     ClientDataMalformed,
-    /// The client data has another type.
+    /// The client data's type is not that of a registration.
     #[error("The client data belongs to another ceremony than a registration.")]
     WrongType,
-    /// The challenge is malformed or another one.
+    /// The challenge is malformed, or is not the expected challenge.
     #[error("The registration answers another challenge.")]
     WrongChallenge,
-    /// The browser showed another page.
+    /// The page's origin is not one of the allowed origins.
     #[error("The passkey was created on a page of another origin.")]
     WrongOrigin,
-    /// The page was inside another one.
+    /// The page was inside a frame of another page.
     #[error("The passkey was created inside a frame of another page.")]
     CrossOrigin,
     /// The authenticator data cannot be read.
@@ -77,7 +77,7 @@ pub enum RegistrationRefused {
     /// The key has an algorithm or an encoding that redlatch does not accept.
     #[error("The passkey's public key is not of a kind that redlatch accepts.")]
     BadKey,
-    /// Bytes follow that no flag announces.
+    /// Bytes follow the credential, although no flag announces extensions.
     #[error("Bytes follow the new credential.")]
     TrailingBytes,
 }
@@ -115,9 +115,10 @@ pub fn read_registration(
 
 /// Checks the part that registrations and assertions have in common, by the rules of assertions.
 fn read_fixed(mut fixed: [u8; FIXED_LEN], rp_id: &str) -> Result<AuthenticatorData, RegistrationRefused> {
-    // An assertion has no new credential.
+    // The reader for assertions refuses a new credential. So clear the flags that announce data after the fixed part.
     fixed[FLAGS] &= !(Flags::ATTESTED | Flags::EXTENSIONS);
     let data = AuthenticatorData::read(&fixed).map_err(authenticator_data_refused)?;
+    // A new credential has no enrolled backup flag to compare with, so pass its own flag.
     data.check(rp_id, data.flags.backup_eligible()).map_err(authenticator_data_refused)?;
     Ok(data)
 }
@@ -135,7 +136,8 @@ fn split_credential_id(bytes: &[u8]) -> Result<(&[u8], &[u8]), RegistrationRefus
     rest.split_at_checked(len).ok_or(truncated)
 }
 
-/// The reason for a person who creates a passkey. Both ceremonies share the check.
+/// Translates a fault of the client data into a reason for refusing a registration. Registrations share that check with
+/// assertions, so the check reports `AssertionRefused`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "every other fault of this part makes it malformed")]
 fn client_data_refused(reason: AssertionRefused) -> RegistrationRefused {
     match reason {

@@ -1,7 +1,8 @@
-//! Answers of persons. An answer permits no action, so only a RED that names the person refuses a yes.
+//! Decides the answers that persons sign about a mission: they confirm its scope, judge a step, waive a proof, unblock
+//! a branch, or end the mission. An answer permits no action, so a RED blocks a yes only if the RED names that person.
 //!
-//! A *founder* is a person whose key may decide `land`, and who has the scopes of the mission's realms. The brief can also
-//! name contacts. They confirm scope and acceptance, and decide nothing else.
+//! A *founder* is a person whose key may decide `land`, and who has the scopes of the mission's realms. The brief can
+//! also name *contacts*. They confirm the scope and judge the acceptance steps, but decide nothing else.
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
@@ -21,8 +22,9 @@ use crate::planted::Bug;
 pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decision {
     let record = &answer.record;
     // An answer may name an earlier head, if no event since then has changed the question.
-    let unchanged = state.mission(record.mission).filter(|it| (it.question_head()..it.head).contains(&record.head));
-    let head = unchanged.map_or(record.head, |it| it.head);
+    let with_same_question =
+        state.mission(record.mission).filter(|it| (it.question_head()..it.head).contains(&record.head));
+    let head = with_same_question.map_or(record.head, |it| it.head);
     let live = LiveMission::at(state, record.mission, head)?;
     let expected = record.to_sign(&live.governance.scope());
     let person = check_person_signed(state, live.governance, &expected, &answer.assertion)?;
@@ -35,9 +37,11 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
     Ok(recorded(record.mission, head, change, basis))
 }
 
+/// Checks that the person may give this answer, and returns the change that the answer causes.
 fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) -> Result<MissionChange, Refusal> {
     match &answer.decision {
         MissionDecision::Confirm => confirm(live, person),
+        // The agent has asked to give up, so a yes ends the mission as failed.
         MissionDecision::Approve if live.mission.path.last().is_some_and(|it| live.mission.asks_to_give_up(it)) => {
             check_founder(live, person)?;
             close::without_success(live, MissionDisposition::Failed)
@@ -53,8 +57,11 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) 
         MissionDecision::WaiveReadiness => {
             check_founder(live, person)?;
             check_reason(&answer.reason)?;
-            let open = live.mission.work.preparation.as_ref().filter(|it| !it.awaited.is_empty());
-            Ok(MissionChange::Run(open.ok_or(Refusal::WrongState)?.id, RunChange::ReadinessWaived(person.clone())))
+            let preparation = live.mission.work.preparation.as_ref().filter(|it| !it.awaited.is_empty());
+            Ok(MissionChange::Run(
+                preparation.ok_or(Refusal::WrongState)?.id,
+                RunChange::ReadinessWaived(person.clone()),
+            ))
         }
         MissionDecision::Unblock(branch) => {
             check_founder(live, person)?;
@@ -73,18 +80,19 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) 
     }
 }
 
-/// Whether the person decides for this mission.
+/// Whether the person is a founder of this mission.
 pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     decides_landings(live, person) && has_scopes(live, person)
 }
 
-/// Whether the person has the scope of each place of the mission that is a gate's realm.
+/// Whether the person's scopes include every realm of the mission. A place in the brief is a realm if an unrevoked gate
+/// has that place in its own scopes. Always true below `TEAM_LEVEL`.
 fn has_scopes(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     let subjects = live.governance.subjects.values();
     let gates = subjects.filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
     let mut realms = gates.flat_map(|it| &it.scopes).filter(|it| live.mission.scope.places.contains(it));
     live.governance.feature_level < TEAM_LEVEL
-        || live.governance.enrolled(person).is_some_and(|own| realms.all(|it| own.scopes.contains(it)))
+        || live.governance.enrolled(person).is_some_and(|identity| realms.all(|it| identity.scopes.contains(it)))
 }
 
 /// Whether the person is enrolled and has a key that may decide `land`.
@@ -119,8 +127,8 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
     let mission = live.mission;
     let contacts = &mission.scope.contacts;
     check_confirmer(live, person)?;
-    let is_done = live.has_slot() || live.is_queued() || mission.confirmed_by.contains(person);
-    ensure(!is_done, Refusal::WrongState)?;
+    let is_already_confirmed = live.has_slot() || live.is_queued() || mission.confirmed_by.contains(person);
+    ensure(!is_already_confirmed, Refusal::WrongState)?;
     let is_proven = !mission.lacks_readiness();
     require(is_proven, Refusal::NotProven, Bug::ConfirmedUnready)?;
     let now = live.state.clock.state_time;
@@ -135,6 +143,7 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
 
 /// Records that a person says no, either to scope and readiness or to the current claim.
 fn decline(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, Refusal> {
+    // The path is empty while the mission waits for its confirmation or for the slot.
     if live.mission.path.is_empty() {
         check_confirmer(live, person)?;
     } else {
@@ -149,7 +158,8 @@ fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal
     let (position, contract) = live.current()?;
     let is_judged = contract.method == ProofMethod::Judgement;
     ensure(is_judged, Refusal::WrongState)?;
-    // The journal's question judges no work.
+    // A `Stalled` branch is the journal's question whether to go on. The answer judges no work, so the person behind
+    // the agent may give it too.
     if live.mission.kind_at(position) != Some(BranchKind::Stalled) {
         live.check_not_claimant(position, person)?;
     }
@@ -166,23 +176,25 @@ fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal
     Ok(MissionChange::BranchUnblocked(branch))
 }
 
-/// A founder can end a mission as failed, cancelled or superseded, also over an open branch.
+/// Checks that the person may end the mission in this way. Any person who may decide landings can end it as failed or
+/// cancelled, even while a branch is open. To end as superseded, the mission must have a live successor that names it,
+/// or must already be closing as superseded.
 fn check_end(
     live: &LiveMission<'_>,
     person: &SubjectId,
     reason: &Text,
     disposition: MissionDisposition,
 ) -> Result<(), Refusal> {
-    // An end is a stop, so it needs no scope.
+    // Ending a mission only stops work, so the person does not need the scopes of its realms.
     require(decides_landings(live, person), Refusal::ApproverExcluded, Bug::ContactDecides)?;
     check_reason(reason)?;
     let missions = live.state.missions.iter();
-    let mut others = missions.flat_map(|it| it.live.values());
+    let mut live_missions = missions.flat_map(|it| it.live.values());
     let is_possible = match disposition {
         MissionDisposition::Complete => false,
         MissionDisposition::Failed | MissionDisposition::Cancelled => true,
-        MissionDisposition::Superseded => others.any(|it| it.scope.supersedes_optional == Some(live.number)),
+        MissionDisposition::Superseded => live_missions.any(|it| it.scope.supersedes_optional == Some(live.number)),
     };
-    let is_decided = live.mission.closing.as_ref().is_some_and(|it| it.disposition == disposition);
-    ensure(is_possible || is_decided, Refusal::WrongState)
+    let matches_pending_end = live.mission.closing.as_ref().is_some_and(|it| it.disposition == disposition);
+    ensure(is_possible || matches_pending_end, Refusal::WrongState)
 }

@@ -1,5 +1,8 @@
-//! Branches: what the work did not foresee. Only the last one on the path is
-//! active.
+//! Decides the commands that open, enter or park a branch: an extra step for something that the brief did not foresee.
+//!
+//! A *blocking* branch interrupts the work, and is pushed onto the mission's path, the stack of its positions. Only the
+//! last branch on the path is active. Other open branches wait until the agent *enters* them, or *parks* them for a
+//! later mission.
 
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
 use redlatch_types::records::{BranchKind, BranchV1, MissionChange, OpenBranchV1, ProofMethod, StepPhase};
@@ -10,13 +13,14 @@ use crate::guard::ensure;
 use crate::mission::heads;
 use crate::planted::Bug;
 
-/// Opens a branch. A cause that has an open branch gets no second one.
+/// Opens a branch. If an open branch has the same cause, no second branch opens. The existing branch is then entered if
+/// the new request is blocking and the branch is not on the path yet. Otherwise the repeat is only recorded.
 pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionChange, Refusal> {
     ensure(live.has_slot(), Refusal::WrongState)?;
     check(live, branch)?;
     let mission = live.mission;
-    let mut open = mission.branches.values();
-    if let Some(same) = open.find(|it| it.cause == branch.cause)
+    let mut open_branches = mission.branches.values();
+    if let Some(same) = open_branches.find(|it| it.cause == branch.cause)
         && !Bug::CauseBranchesTwice.planted()
     {
         return if branch.is_blocking && !mission.is_on_path(same.number) {
@@ -35,12 +39,14 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
         contract: branch.contract.frozen(),
         amount: branch.amount,
     };
-    let heads = if branch.is_blocking { interrupt(live)? } else { heads(live.state, mission) };
+    let heads = if branch.is_blocking { heads_at_interruption(live)? } else { heads(live.state, mission) };
     Ok(MissionChange::BranchOpened(Box::new(opened), heads))
 }
 
-/// Checks that the branch is complete. Questions to persons ask for consent, spending or judgement,
-/// and only a person can answer them. A missing tool is no question to a person.
+/// Checks that the branch is complete, and that its method of proof and its amount fit its kind.
+///
+/// A branch that asks for consent, spending, judgement or a carry-forward can be proven only by a person's judgement. A
+/// branch for a missing tool must not be proven that way.
 fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let contract = &branch.contract;
     let is_complete = contract.check(&live.mission.scope.places).is_ok();
@@ -48,6 +54,7 @@ fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let asks_a_person = match branch.kind {
         BranchKind::Consent | BranchKind::Spending | BranchKind::Judgement | BranchKind::CarryForward => true,
         BranchKind::Issue | BranchKind::ToolGap | BranchKind::Delegation => false,
+        // Only the journal opens branches of these kinds.
         BranchKind::Undone | BranchKind::Stalled => return Err(Refusal::Unauthorized),
     };
     let is_judged = contract.method == ProofMethod::Judgement;
@@ -58,18 +65,19 @@ fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     runs::check_branch(live, branch)
 }
 
-/// The heads at which a branch interrupts the work. Refuses one more level of nesting than allowed.
-fn interrupt(live: &LiveMission<'_>) -> Result<Digest, Refusal> {
-    // The first position is the step.
+/// Returns the digest of the current heads of the mission's refs, which is stored when a branch interrupts the work.
+/// Refuses if one more branch would exceed the limit on nesting.
+fn heads_at_interruption(live: &LiveMission<'_>) -> Result<Digest, Refusal> {
+    // The first position is the step and not a branch, so the length is the depth that the new branch will have.
     let has_room = live.mission.path.len() <= MISSION_NESTED_BRANCHES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     Ok(heads(live.state, live.mission))
 }
 
-/// Works on an open branch now.
+/// Makes a waiting branch the current position.
 pub(super) fn enter(live: &LiveMission<'_>, number: u64) -> Result<MissionChange, Refusal> {
     check_waits(live, number)?;
-    Ok(MissionChange::BranchEntered(number, interrupt(live)?))
+    Ok(MissionChange::BranchEntered(number, heads_at_interruption(live)?))
 }
 
 /// Leaves a branch to a later mission.
@@ -78,7 +86,7 @@ pub(super) fn park(live: &LiveMission<'_>, number: u64) -> Result<MissionChange,
     Ok(MissionChange::BranchParked(number))
 }
 
-/// Refuses a branch that is not open, or that interrupts the work.
+/// Checks that the mission has the slot, and that the branch waits: it is open, but not on the path.
 fn check_waits(live: &LiveMission<'_>, number: u64) -> Result<(), Refusal> {
     let is_open = live.mission.branches.contains_key(&number);
     let waits = live.has_slot() && is_open && !live.mission.is_on_path(number);

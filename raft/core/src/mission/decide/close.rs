@@ -1,6 +1,8 @@
-//! The end of a mission. Nothing that it used in the journal remains.
+//! Decides the end of a mission: completing, cancelling, giving up, and an end by a founder. The end also ends the
+//! mission's open intents, so nothing of the mission remains in the state.
 //!
-//! An end without success has two events if reset steps or checkouts remain. `Closing` ends the work at once, and
+//! The *cleanup* consists of the unproven reset steps, and of the checkouts that workers have not reported as removed.
+//! An end without success has two events if some cleanup remains. `Closing` ends the work at once, and
 //! `Closed` follows after the cleanup, or with a founder's waiver.
 
 use redlatch_types::limits::CLOSING_LEVEL;
@@ -20,8 +22,8 @@ use crate::planted::Bug;
 pub(super) fn complete(live: &LiveMission<'_>, carry_forward: &[LongText]) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
     ensure(live.has_slot(), Refusal::WrongState)?;
-    let is_free = mission.branches.is_empty();
-    require(is_free, Refusal::MissionBlocked, Bug::ClosesOverBranches)?;
+    let has_no_open_branch = mission.branches.is_empty();
+    require(has_no_open_branch, Refusal::MissionBlocked, Bug::ClosesOverBranches)?;
     let is_proven = mission.current_step().is_none() && mission.stale_step().is_none();
     require(is_proven, Refusal::NotProven, Bug::ClosesUnproven)?;
     require(mission.work.uncleaned.is_empty(), Refusal::NotProven, Bug::ClosesUncleaned)?;
@@ -29,15 +31,17 @@ pub(super) fn complete(live: &LiveMission<'_>, carry_forward: &[LongText]) -> Re
     closed(live, MissionDisposition::Complete, carry_forward)
 }
 
-/// Cancels a mission that persons have not confirmed yet. It has done nothing.
+/// Cancels a mission that persons have not confirmed yet. Such a mission has done no work, so it needs no cleanup.
 pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
     let is_draft = !live.has_slot() && !live.is_queued();
     ensure(is_draft, Refusal::WrongState)?;
     closed(live, MissionDisposition::Cancelled, &[])
 }
 
-/// Ends a mission as failed. The agent of a stopped mission cannot, because the RED would then no longer stop it.
-/// Over a blocking branch the agent only asks a founder.
+/// Ends a mission as failed, at its agent's request. Refuses while a RED stops the mission, because the agent could
+/// otherwise escape that RED by giving up.
+///
+/// While a branch blocks the work, the mission does not end at once. The command then opens a question to a founder.
 pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionChange, Refusal> {
     ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
     check_no_red(live)?;
@@ -50,7 +54,7 @@ pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionCh
     without_success(live, MissionDisposition::Failed)
 }
 
-/// Ends the work, and also the mission if it has nothing to clean.
+/// Ends the mission at once if no cleanup remains. Otherwise ends only the work, and the mission is then *closing*.
 pub(super) fn without_success(
     live: &LiveMission<'_>,
     disposition: MissionDisposition,
@@ -62,58 +66,64 @@ pub(super) fn without_success(
     Ok(MissionChange::Closing(disposition, intents_to_end(live, disposition)?))
 }
 
-/// The end of a closing mission that is clean. A RED delays it, because the RED would then no longer stop the agent.
+/// Returns the final `Closed` change of a closing mission, once its cleanup is done. `None` until then, and also while
+/// a RED stops the mission, because the end would free the agent from that RED.
 pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let mission = state.mission(number)?;
     let disposition = mission.closing.as_ref()?.disposition;
     let live = LiveMission::at(state, number, mission.head).ok()?;
-    let is_free = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
+    let is_unstopped = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
     let is_clean = mission.branches.is_empty() && mission.open_cleanup().is_none();
-    if is_free && is_clean { closed(&live, disposition, &[]).ok() } else { None }
+    if is_unstopped && is_clean { closed(&live, disposition, &[]).ok() } else { None }
 }
 
+/// The cleanup that remains. `None` if nothing remains, or if the feature level does not wait for a cleanup.
 fn open_cleanup(live: &LiveMission<'_>) -> Option<CleanupV1> {
     live.mission.open_cleanup().filter(|_| live.governance.feature_level >= CLOSING_LEVEL)
 }
 
-/// Builds the close packet, which also ends the mission's intents.
+/// Builds the close packet: the final record of the mission, which also ends the mission's intents.
 pub(super) fn closed(
     live: &LiveMission<'_>,
     disposition: MissionDisposition,
     carry_forward: &[LongText],
 ) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
-    let ended = live.state.missions.as_ref().map_or(0, Missions::ended);
-    let left = mission.closing.iter().flat_map(|it| &it.open_branches);
-    // A mission gets the slot only after a founder has signed the statement.
+    let ended_missions = live.state.missions.as_ref().map_or(0, Missions::ended);
+    let open_when_work_ended = mission.closing.iter().flat_map(|it| &it.open_branches);
+    // The statement that nothing will be reset is listed as a proof only if a founder has signed it. That is certain
+    // once the mission has the slot.
     let no_reset = mission.no_reset.filter(|_| live.has_slot());
     Ok(MissionChange::Closed(Box::new(ClosePacketV1 {
         disposition,
         scope_digest: mission.scope.scope_digest,
         proofs: mission.proofs.iter().copied().chain(no_reset.map(Some)).collect(),
         ended_branches: mission.ended_branches,
-        open_branches: left.chain(mission.branches.keys()).copied().collect(),
+        open_branches: open_when_work_ended.chain(mission.branches.keys()).copied().collect(),
         ended_intents: intents_to_end(live, disposition)?,
         spent: mission.spent,
         used: mission.used.iter().cloned().collect(),
         carry_forward: carry_forward.to_vec(),
-        end_number: ended + 1,
+        end_number: ended_missions + 1,
         ended_at: live.state.clock.state_time,
         usage: mission.work.usage.clone(),
         waived_optional: open_cleanup(live),
     })))
 }
 
-/// The mission's intents that can still end without an effect. Refuses to close while the outcome
-/// of an effect or of a rollback is open, and to succeed over a failed rollback.
+/// Returns the mission's intents that can still end without an effect.
+///
+/// Refuses while one of the mission's effects or rollbacks has no known outcome. After a failed rollback, the mission
+/// can end, but not as complete.
 fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Result<Vec<IntentDigest>, Refusal> {
-    // An intent from before the feature level of missions can have the same name.
+    // A mission without the slot has no intents. An intent from before `MISSION_LEVEL` can carry the same mission id,
+    // but does not belong to this mission.
     if !live.has_slot() {
         return Ok(Vec::new());
     }
     let state = live.state;
     let id = live.number.id();
-    let is_own = |it: &SovereignActionIntentV1| it.mission_id_optional.as_ref() == Some(&id);
+    let belongs_to_mission = |it: &SovereignActionIntentV1| it.mission_id_optional.as_ref() == Some(&id);
     let mut rollbacks = state.rollbacks.values();
     let prevents_end = rollbacks.any(|it| {
         let has_ended = match disposition {
@@ -123,12 +133,12 @@ fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Re
             }
         };
         let intent = state.intents.get(&it.order.intent_digest);
-        !has_ended && intent.is_some_and(|undone| is_own(&undone.intent))
+        !has_ended && intent.is_some_and(|undone| belongs_to_mission(&undone.intent))
     });
     ensure(!prevents_end, Refusal::WrongState)?;
     let mut ended = Vec::new();
     for (digest, intent) in state.unfinished_intents() {
-        if !is_own(&intent.intent) {
+        if !belongs_to_mission(&intent.intent) {
             continue;
         }
         if is_open(state, &intent.stage) {

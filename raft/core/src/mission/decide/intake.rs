@@ -1,4 +1,6 @@
-//! What happens before a mission opens: the brief, and the readiness record.
+//! Decides the two commands that come before persons confirm a mission. The first proposes the brief, and creates
+//! a *draft*. The second stores the *readiness record*: the agent's statement that the work can begin, with its cost
+//! and an expiry time.
 
 use redlatch_types::limits::{MISSION_DRAFTS_PER_SUBJECT_MAX, MISSIONS_LIVE_MAX};
 use redlatch_types::records::{
@@ -12,7 +14,7 @@ use crate::evidence_rules::{check_built, check_release_terms};
 use crate::guard::ensure;
 use crate::mission::Missions;
 
-/// Accepts a complete brief under the next number.
+/// Accepts a complete brief, and creates a draft with the next mission number.
 pub(super) fn draft(
     state: &Authority,
     request: &MissionCommandV1,
@@ -27,9 +29,9 @@ pub(super) fn draft(
     brief.check().map_err(|_| Refusal::Incomplete)?;
     let are_specs_known = brief.manifest().is_none_or(|it| it.terms.has_specs_known_at(governance.feature_level));
     ensure(are_specs_known, Refusal::Incomplete)?;
-    let live = missions.map_or(0, |it| it.live.len());
+    let live_count = missions.map_or(0, |it| it.live.len());
     let drafts = missions.map_or(0, |it| drafts_of(it, &proposer.subject_id));
-    let has_room = live < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;
+    let has_room = live_count < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     check_worker(governance, &brief.agent)?;
     if let Some(manifest) = brief.manifest() {
@@ -38,7 +40,7 @@ pub(super) fn draft(
         state.check_landed(manifest).map_err(|it| it.refusal())?;
     }
     brief.steps.iter().try_for_each(|it| runs::check_terms(governance, &it.terms))?;
-    // The mission could otherwise never start.
+    // Every contact must confirm, so the mission could never start if a contact were not enrolled.
     let mut contacts = brief.contacts.iter();
     let can_confirm = contacts.all(|it| governance.enrolled(it).is_some());
     ensure(can_confirm, Refusal::ApproverExcluded)?;
@@ -56,12 +58,12 @@ pub(super) fn draft(
     })))
 }
 
-/// How many missions of this proposer persons have not confirmed. So one agent alone cannot take
-/// all places.
+/// Counts this proposer's drafts: the missions that persons have not confirmed yet. The count is limited, so that one
+/// agent cannot use up the whole limit on live missions.
 fn drafts_of(missions: &Missions, proposer: &SubjectId) -> usize {
     let is_draft = |number: &MissionNumber| missions.slot != Some(*number) && !missions.queue.contains(number);
-    let own = missions.live.iter();
-    own.filter(|(number, it)| it.proposer == *proposer && is_draft(number)).count()
+    let live_missions = missions.live.iter();
+    live_missions.filter(|(number, it)| it.proposer == *proposer && is_draft(number)).count()
 }
 
 /// Stores a readiness record. Persons must confirm the mission after it, so a new record takes the

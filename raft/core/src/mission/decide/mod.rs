@@ -1,8 +1,14 @@
 //! Checks what agents, runners and persons sign about missions.
 //!
-//! There is one file per family: `intake` before a mission opens, `proof` for claims and evidence,
+//! There is one file per family of commands: `intake` before a mission opens, `proof` for claims and evidence,
 //! `branches`, `runs`, `panels`, `programs`, `answers` of persons, `close`, and `records` of ended missions. A mission
 //! opens, advances and completes only if no RED stops it. [`crate::scope`] says which other commands a stop refuses.
+//!
+//! This file dispatches the commands of agents, and has the checks that the families share. It also has the checks that
+//! missions add to ordinary proposals and intents.
+//!
+//! When a worker takes over a mission, the worker becomes the mission's agent. The previous agent is then
+//! the *principal*, for which the workers act.
 
 mod answers;
 mod branches;
@@ -35,7 +41,7 @@ use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// The realm of money, and the beginning of the names of its parts.
+/// The realm that stands for money. A realm whose name begins with `money/` counts as money too.
 const MONEY_REALM: &str = "money";
 
 /// A live mission at the head that a command expects.
@@ -47,8 +53,8 @@ struct LiveMission<'a> {
 }
 
 impl<'a> LiveMission<'a> {
-    /// Refuses a command that names another head than the mission's last event. So a repeat changes
-    /// nothing, and of two commands with the same head one is refused.
+    /// Looks up the mission, and refuses unless `head` is the number of its last event. So a repeated command changes
+    /// nothing, and of two commands with the same head only the first is accepted.
     fn at(state: &'a Authority, number: MissionNumber, head: u64) -> Result<Self, Refusal> {
         let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
         let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
@@ -65,8 +71,9 @@ impl<'a> LiveMission<'a> {
         missions.is_some_and(|it| it.queue.contains(&self.number))
     }
 
-    /// The current position and its contract. Refuses a mission that has nothing to prove, and a
-    /// position that is proven, stalled or waits for its panel. Before the mission opens, it proves only its readiness.
+    /// Returns the current position and its contract. Refuses if the mission has nothing to prove, or if the position
+    /// is already proven, is stalled, or waits for its panel. Before the mission opens, only a readiness step can be
+    /// current.
     fn current(&self) -> Result<(&'a Position, &'a FrozenContractV1), Refusal> {
         let is_stalled = self.mission.current_progress().is_some_and(|it| it.stall.is_some());
         let position = self.mission.path.last().filter(|_| !is_stalled);
@@ -84,17 +91,17 @@ impl<'a> LiveMission<'a> {
         require(all_listed, Refusal::Unauthorized, Bug::PlacesUnchecked)
     }
 
-    /// Refuses a verifier who also does the work or made the claim. All clients
-    /// of one person count as one.
+    /// Refuses if `verifier`, the person behind a proof, is also the person behind the claimant, the agent, the
+    /// principal or a worker. All clients of one person count as that person.
     fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
         let agents = claimant.into_iter().chain([&self.mission.agent]).chain(&self.mission.work.principal);
-        let mut workers = agents.chain(self.mission.workers());
-        let works = workers.any(|it| self.person_of(it) == verifier);
-        require(!works, Refusal::SelfAuthorization, Bug::ClaimantVerifies)
+        let mut participants = agents.chain(self.mission.workers());
+        let is_participant = participants.any(|it| self.person_of(it) == verifier);
+        require(!is_participant, Refusal::SelfAuthorization, Bug::ClaimantVerifies)
     }
 
-    /// The person behind a subject. Revoked subjects count too.
+    /// The person behind a subject. This also finds the person behind a revoked subject.
     fn person_of<'b>(&'b self, subject: &'b SubjectId) -> &'b SubjectId {
         let identity = self.governance.subjects.get(subject);
         identity.map_or(subject, ClientIdentityV1::person)
@@ -132,7 +139,8 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
         MissionActV1::GiveUp(reason) => close::give_up(&live()?, reason)?,
         MissionActV1::Note(_) => live().map(|_| MissionChange::Noted)?,
         MissionActV1::Run(id, act) => {
-            // The id names the run or panel, so the command names no head and applies at the current one.
+            // `id` already identifies the run or panel. So the command must have the head 0, and applies at the
+            // mission's current head.
             ensure(request.head == 0, Refusal::NotCanonical)?;
             let head = state.mission(request.mission).map_or(0, |it| it.head);
             let live = LiveMission::at(state, request.mission, head)?;
@@ -144,9 +152,11 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
     Ok(recorded(request.mission, request.head, change, basis()))
 }
 
-/// The mission of a command. Only its agent acts on it. Founders and operators may also
-/// give the work to another agent, because an agent may be gone. The proposer may cancel a draft.
-/// While workers act for an agent, that agent may still write notes, delegate and give up.
+/// Returns the mission of a command, if the subject may send that command now.
+///
+/// Only the mission's agent may act on it, with three exceptions. Founders and operators may give the work to another
+/// agent, because an agent may be gone. The proposer may cancel a draft. The principal may write notes, delegate,
+/// propose a carry-forward and give up.
 fn live_for<'a>(
     state: &'a Authority,
     request: &MissionCommandV1,
@@ -179,8 +189,10 @@ fn live_for<'a>(
     let is_for_cleanup =
         matches!(request.act, MissionActV1::Claim(_) | MissionActV1::Note(_) | MissionActV1::Assign(_));
     require(is_for_cleanup || live.mission.closing.is_none(), Refusal::WrongState, Bug::ClosingMissionWorks)?;
-    let ends = matches!(request.act, MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_));
-    let has_room = ends || live.mission.head < MISSION_EVENTS_MAX;
+    // A mission that has reached its limit of events must still be able to end.
+    let ends_mission =
+        matches!(request.act, MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_));
+    let has_room = ends_mission || live.mission.head < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     Ok(live)
 }
@@ -199,8 +211,8 @@ fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> 
     if live.governance.feature_level >= CHECK_LEVEL {
         check_no_red(live)?;
     }
-    let after = live.mission.spent.checked_add(amount);
-    let is_covered = after.is_some_and(|it| it <= live.mission.budget);
+    let new_total = live.mission.spent.checked_add(amount);
+    let is_covered = new_total.is_some_and(|it| it <= live.mission.budget);
     require(is_covered, Refusal::BudgetExceeded, Bug::SpendsTooMuch)?;
     Ok(MissionChange::Spent(amount))
 }
@@ -212,7 +224,8 @@ fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentityV1) 
         check_no_red(live)?;
     }
     check_worker(live.governance, agent)?;
-    // A worker must not release the mission from its principal, and only confirmed workers make a landing.
+    // A worker may not pass the mission on, because that could detach the mission from its principal. And if workers
+    // make the landing of the current position, the new agent must be one of those confirmed workers.
     let is_by_worker = live.mission.is_unattended() && live.mission.agent == caller.subject_id;
     let is_confirmed = live.mission.current_work().is_none_or(|it| it.workers.contains(agent));
     ensure(is_confirmed && !is_by_worker, Refusal::Unauthorized)?;
@@ -232,7 +245,8 @@ pub(super) fn check_no_red_on(state: &Authority, number: MissionNumber, subject:
     subjects.try_for_each(|it| fence(state, Act::Mission(number, it)))
 }
 
-/// Refuses a landing if a RED stops a mission of its proposer that lands on this ref.
+/// Refuses a landing if a RED stops a mission that lands on the same ref, and the mission's agent or principal belongs
+/// to the same person as the proposer. Otherwise the agent could land the stopped work outside the mission.
 fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPayload) -> Result<(), Refusal> {
     let (Some(land), Some(missions)) = (payload.land(), &state.missions) else {
         return Ok(());
@@ -252,7 +266,8 @@ fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPa
     Ok(())
 }
 
-/// Refuses a subject that cannot do a mission's work. Gates and runners report about it.
+/// Refuses a subject that may not be a mission's agent: a subject that is not enrolled, a brain, a gate or a runner.
+/// Gates and runners report on the work, so they would vouch for themselves.
 fn check_worker(governance: &Governance, subject: &SubjectId) -> Result<(), Refusal> {
     let identity = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
     ensure(identity.actor_kind != ActorKind::Brain, Refusal::Unauthorized)?;
@@ -260,7 +275,7 @@ fn check_worker(governance: &Governance, subject: &SubjectId) -> Result<(), Refu
     ensure(!reports, Refusal::SelfAuthorization)
 }
 
-/// Refuses a step of a mission that a RED, a freeze or an unproven stop path stops.
+/// Refuses if a RED or a freeze stops the mission, or if no recent test pulse has proven the stop path.
 pub(super) fn check_not_stopped(state: &Authority, number: MissionNumber, agent: &SubjectId) -> Result<(), Refusal> {
     if !Bug::MissionIgnoresRed.planted() {
         check_no_red_on(state, number, agent)?;
@@ -268,8 +283,8 @@ pub(super) fn check_not_stopped(state: &Authority, number: MissionNumber, agent:
     check_stop_path(state)
 }
 
-/// Refuses a step that must not happen now. A mission makes one step per entry, so that a RED can
-/// come before the next one.
+/// Refuses if the mission is stopped, or has already made a step in this Raft entry. A mission makes only one step per
+/// entry, so that a RED can come before the next step.
 pub(super) fn check_may_step(state: &Authority, number: MissionNumber, agent: &SubjectId) -> Result<(), Refusal> {
     check_not_stopped(state, number, agent)?;
     one_step_per_entry(state, &step_key(number))
@@ -283,8 +298,10 @@ pub(crate) fn check_money(governance: &Governance, payload: &ActionPayload) -> R
     require(!moves_money, Refusal::NotSupported, Bug::MoneyMoves)
 }
 
-/// Checks a proposal for a mission: its agent proposes it, and a landing is for the current step or
-/// branch. Also refuses a landing without a mission where the constitution asks for one.
+/// Checks a proposed action against the rules of missions.
+///
+/// If the proposal names a mission, the caller must be that mission's agent, and a landing must be for the current step
+/// or branch. A landing that names no mission is refused on the refs that the constitution reserves for missions.
 pub(crate) fn check_proposal(
     state: &Authority,
     caller: &ClientIdentityV1,
@@ -309,33 +326,34 @@ pub(crate) fn check_proposal(
     let live = LiveMission::at(state, number, mission.head)?;
     require(mission.closing.is_none(), Refusal::UnknownMission, Bug::ClosingMissionWorks)?;
     ensure(mission.agent == caller.subject_id, Refusal::Unauthorized)?;
-    // A mission that only proves its readiness changes nothing yet.
+    // Before a mission has the slot, it may only prove its readiness, and may not propose actions.
     ensure(live.has_slot(), Refusal::WrongState)?;
     let (position, contract) = live.current()?;
-    let is_current = contract.landing_optional == Some(resource.id());
+    let is_for_current_contract = contract.landing_optional == Some(resource.id());
     if let Some(land) = proposal.payload.land() {
-        ensure(is_current, Refusal::StaleScope)?;
+        ensure(is_for_current_contract, Refusal::StaleScope)?;
         runs::check_landing(mission, land, &proposal.waived_checks)?;
     }
-    if is_current {
-        // Otherwise the outcome of the first landing would prove nothing.
-        let lands = position.landing.is_some_and(|it| is_in_flight(state, &it));
-        return ensure(!lands, Refusal::ResourceReserved);
+    if is_for_current_contract {
+        // A position remembers only its last landing. If a second landing replaced one in flight, the outcome of the
+        // first would prove nothing.
+        let has_landing_in_flight = position.landing.is_some_and(|it| is_in_flight(state, &it));
+        return ensure(!has_landing_in_flight, Refusal::ResourceReserved);
     }
     let place = Name::new(resource.realm()).map_err(|_| Refusal::Unauthorized)?;
     live.check_places(&[place])
 }
 
-/// Refuses a landing whose step or branch is no longer the mission's current position. The agent
-/// can propose it again once the work is back there.
+/// Refuses a landing or a release's promotion whose step or branch is no longer the mission's current position. The
+/// agent can propose the action again once the work has returned to that position.
 pub(crate) fn check_intent_step(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     check_missions_of(state, &intent.caller_subject_id, &intent.payload)?;
-    // A mission that is not open has no intents. One from before the feature level of missions can
-    // have the same name.
-    let open = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));
+    // Only the mission in the slot has intents. An intent from before `MISSION_LEVEL` can carry the id of another live
+    // mission, but does not belong to that mission.
+    let open_mission = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));
     let is_promotion = intent.promoted_manifest().is_some();
     let land = intent.payload.land();
-    let Some((_, mission)) = open.filter(|_| land.is_some() || is_promotion) else {
+    let Some((_, mission)) = open_mission.filter(|_| land.is_some() || is_promotion) else {
         return Ok(());
     };
     let is_current = mission.path.last().is_none_or(|it| it.landing == Some(intent.digest()));

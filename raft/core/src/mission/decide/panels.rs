@@ -1,4 +1,7 @@
-//! The answers of a panel. Each one is sealed before any is shown.
+//! Decides the commands of a panel: several agents that answer one question independently.
+//!
+//! Each member first records a *seal*, the salted hash of its answer. The members reveal their answers only after the
+//! sealing has closed, so no member can copy another. Finally the chair gives the panel's verdict.
 
 use redlatch_types::records::{PanelTermsV1, ReviewV1, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
@@ -9,12 +12,15 @@ use crate::guard::{ensure, require};
 use crate::mission::{Panel, PanelStage};
 use crate::planted::Bug;
 
+/// Returns the terms and the state of the panel with this id. Refuses unless the current position waits for that panel,
+/// and the panel was opened in the current organism epoch.
 fn open_panel<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<(&'a PanelTermsV1, &'a Panel), Refusal> {
     let panel = live.mission.current_progress().and_then(|it| it.panel.as_ref());
     let panel = panel.filter(|it| it.id == *id && it.epoch == live.governance.organism_epoch);
     live.mission.awaited_panel().zip(panel).ok_or(Refusal::StaleScope)
 }
 
+/// Records a member's seal. Each member seals only once.
 pub(super) fn seal(
     live: &LiveMission<'_>,
     id: &Digest,
@@ -28,6 +34,7 @@ pub(super) fn seal(
     Ok(RunChange::Sealed(member.clone(), *seal))
 }
 
+/// Records that a member has revealed its answer. The answer and the salt must match the member's seal.
 pub(super) fn reveal(
     live: &LiveMission<'_>,
     id: &Digest,
@@ -43,6 +50,7 @@ pub(super) fn reveal(
     Ok(RunChange::Revealed(member.clone()))
 }
 
+/// Records the chair's verdict. The chair must give a summary, and at least one reason in `findings`.
 pub(super) fn choose(
     live: &LiveMission<'_>,
     id: &Digest,

@@ -1,6 +1,11 @@
-//! What a service reports about its program: what it spends, which hosts it asks for, and that it has no verdict.
+//! Decides what a service reports about its program: what the program spends, which hosts it asks for, and that it has
+//! failed to give a verdict.
 //!
-//! A service reserves before its proxy forwards a call. If the service crashes, the reservation stays spent.
+//! A *service* is a worker, a reviewer or an agent of a panel. Its *program*, such as a coding agent, does the actual
+//! work. A *meter* is a report of one program's totals so far.
+//!
+//! A service *reserves* budget before its proxy forwards a call, and *settles* the real cost when the program ends. If
+//! the service crashes in between, the reservation stays spent.
 
 use redlatch_types::limits::{MISSION_EVENTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{DutyKind, MeterV1, RunChange};
@@ -17,8 +22,9 @@ pub(super) fn check_prepares(live: &LiveMission<'_>, worker: &SubjectId, id: &Di
     ensure(duty.is_some_and(|it| (it.mission, it.id) == (live.number, *id)), Refusal::WrongState)
 }
 
-/// The duty for which a service may run its program now. The id of a release's review is its manifest's digest.
-fn duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<DutyKind, Refusal> {
+/// Returns the kind of the duty `id`, and refuses unless the service may run its program for that duty now. For the
+/// review of a release, `id` is the digest of the release's manifest.
+fn check_duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<DutyKind, Refusal> {
     if check_prepares(live, service, id).is_ok() {
         return ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded).map(|()| DutyKind::Prepare);
     }
@@ -42,42 +48,48 @@ fn check_traffic(live: &LiveMission<'_>, meter: &MeterV1) -> Result<(), Refusal>
     live.check_places(&Vec::from_iter(meter.usage.traffic.contacted.iter().cloned()))
 }
 
+/// Raises the program's reservation to the meter's cost, if the budget covers the increase.
 pub(super) fn reserve(
     live: &LiveMission<'_>,
     service: &SubjectId,
     id: &Digest,
     meter: &MeterV1,
 ) -> Result<RunChange, Refusal> {
-    duty(live, service, id)?;
+    check_duty(live, service, id)?;
     check_traffic(live, meter)?;
     // A delayed report must not take back a later reservation.
-    let more = meter.cost.checked_sub(reserved(live, service, meter).unwrap_or(0)).ok_or(Refusal::StaleHead)?;
-    let is_covered = more <= live.mission.budget.saturating_sub(live.mission.spent);
+    let increase = meter.cost.checked_sub(reserved(live, service, meter).unwrap_or(0)).ok_or(Refusal::StaleHead)?;
+    let is_covered = increase <= live.mission.budget.saturating_sub(live.mission.spent);
     require(is_covered, Refusal::BudgetExceeded, Bug::CallOverBudget)?;
     Ok(RunChange::Reserved(service.clone(), meter.clone()))
 }
 
-/// Only records what has happened. So it needs no duty, no RED refuses it, and the cost can exceed the budget.
+/// Replaces the reservation of an ended program by its measured cost. This only records what has happened. So the
+/// service needs no duty, no RED refuses the report, and the cost can exceed the budget.
 pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, meter: &MeterV1) -> Result<RunChange, Refusal> {
     ensure(reserved(live, service, meter).is_some(), Refusal::WrongState)?;
     check_traffic(live, meter)?;
     Ok(RunChange::Settled(service.clone(), meter.clone()))
 }
 
-/// Only the service knows the maximum of its call. A wrong report calls a founder, and permits nothing.
-/// A program that needs 0 has reached its service's limit in tokens.
+/// Records that a program was ended because the budget did not cover the amount `needed`. If `needed` is 0, the program
+/// has reached its service's limit in tokens instead.
+///
+/// The journal cannot check the amount, because only the service knows the most that a call can cost. That is safe: a
+/// wrong report only calls a founder, and permits nothing.
 pub(super) fn over_budget(
     live: &LiveMission<'_>,
     service: &SubjectId,
     id: &Digest,
     needed: u64,
 ) -> Result<RunChange, Refusal> {
-    duty(live, service, id)?;
+    check_duty(live, service, id)?;
     ensure(needed > 0 || live.governance.feature_level >= TEAM_LEVEL, Refusal::Incomplete)?;
     Ok(RunChange::OverBudget(service.clone(), needed))
 }
 
+/// Records that the service has used one of its tries without giving a verdict.
 pub(super) fn no_verdict(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<RunChange, Refusal> {
-    ensure(duty(live, service, id)?.gives_verdict(), Refusal::WrongState)?;
+    ensure(check_duty(live, service, id)?.gives_verdict(), Refusal::WrongState)?;
     Ok(RunChange::NoVerdict(service.clone()))
 }

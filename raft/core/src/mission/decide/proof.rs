@@ -1,4 +1,9 @@
-//! Claims of the agent, and the evidence of runners. A claim alone proves nothing.
+//! Decides the claims of a mission's agent, and the evidence with which runners prove or refute them. A claim alone
+//! proves nothing.
+//!
+//! A runner's evidence is either a gate *receipt*, the signed result of a command, or a *readback*, the signed result
+//! of reading a file, ref or URL. A *reading* carries the evidence together with the full contract, of which the state
+//! keeps only a short form.
 
 use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, MISSION_EVENTS_MAX};
 use redlatch_types::records::{
@@ -28,9 +33,9 @@ pub(super) fn claim(live: &LiveMission<'_>, claim: &ClaimV1) -> Result<MissionCh
 pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
     let record = &reading.record;
     let live = LiveMission::at(state, record.mission, record.head)?;
-    let (position, frozen) = live.current()?;
+    let (position, stored_contract) = live.current()?;
     let contract = &record.contract;
-    let is_current = contract.digest() == frozen.digest;
+    let is_current = contract.digest() == stored_contract.digest;
     require(is_current, Refusal::StaleScope, Bug::AnyContractProven)?;
     let statement = &reading.statement;
     check_scope(live.governance, statement.scope())?;
@@ -61,8 +66,9 @@ pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
     Ok(recorded(record.mission, record.head, change, basis))
 }
 
-/// Checks that the runner ran the contract's command now, in the contract's repository, and that it
-/// passed on the claimed candidate. A receipt does not name the repository, but the contract does.
+/// Checks that the runner ran the contract's command for the current attempt, in the contract's repository, and that
+/// the command passed on the claimed candidate. A receipt does not name the repository itself. It refers to the
+/// contract, which names the repository.
 fn check_receipt(
     live: &LiveMission<'_>,
     contract: &ContractV1,
@@ -80,7 +86,8 @@ fn check_receipt(
     })
 }
 
-/// Checks that the runner read the contract's target now, and found what was claimed and expected.
+/// Checks that the runner read the contract's target at the mission's current head, and found what the agent has
+/// claimed and what the contract expects.
 fn check_readback(
     live: &LiveMission<'_>,
     contract: &ContractV1,
@@ -101,7 +108,7 @@ fn check_readback(
     require(is_expected, Refusal::NotProven, Bug::AnyResultProves)
 }
 
-/// Checks that a receipt says that the claim of this attempt does not hold.
+/// Checks that the receipt refutes the claim: it is for this attempt and the claimed candidate, and shows no pass.
 fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceiptV1>) -> Result<(), Refusal> {
     let receipt = signed.record();
     let has_room = live.mission.head < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;

@@ -1,8 +1,8 @@
 //! Records of ended missions, which people read outside the journal. An operator exports
 //! them, and then confirms here that they exist.
 //!
-//! Missions count in the order of their ends. So the state keeps one number, however many missions
-//! have ended, and an export can begin again after any time.
+//! Missions are exported in the order in which they ended. So the state needs only one number, the count of exported
+//! missions, and the next export can continue from there at any later time.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{ActorKind, ClientIdentityV1, MissionCommandV1};
@@ -25,6 +25,7 @@ pub(super) fn confirm(
     require(is_operator, Refusal::Unauthorized, Bug::AnybodyRecords)?;
     let request = &command.payload;
     let missions = state.missions.as_ref().ok_or(Refusal::UnknownMission)?;
+    // The command is about no single mission. So its mission number is 0, and its head is the count confirmed so far.
     let is_current = (request.mission, request.head) == (MissionNumber(0), missions.recorded);
     ensure(is_current, Refusal::StaleHead)?;
     ensure(count > missions.recorded, Refusal::WrongState)?;

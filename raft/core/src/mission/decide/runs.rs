@@ -1,4 +1,7 @@
-//! What workers and reviewers report about a run, and the rules that keep unreviewed work from landing.
+//! Decides what workers and reviewers report about a run, and keeps unreviewed work from landing.
+//!
+//! The *terms* of a step name its workers, reviewers, checks and ref. A *fallback* is a worker that takes over from
+//! another worker. A *delegation* is a branch in which other workers land a part of the step's work.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +30,7 @@ pub(super) fn act(
         let run = live.mission.work.run.as_ref().ok_or(Refusal::WrongState)?;
         require(run.id == *id, Refusal::StaleScope, Bug::OldRunReports).map(|()| run)
     };
+    // The run's worker reports as the mission's agent.
     let own_run = || {
         let run = run()?;
         ensure(live.mission.agent == *caller, Refusal::Unauthorized).map(|()| run)
@@ -62,10 +66,12 @@ pub(super) fn act(
     Ok(MissionChange::Run(*id, change))
 }
 
-/// Lets the worker start once. A RED has ended the run before this command can see it.
+/// Lets the worker start its program on the commit `base`, once for each run. After a RED, the journal ends the run
+/// before the next command is decided, so a late start finds the run in the wrong phase.
 fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, Refusal> {
     require(run.phase == RunPhase::Dispatching, Refusal::WrongState, Bug::RunStartsTwice)?;
     check_may_step(live.state, live.number, &run.worker)?;
+    // A commit id has 20 bytes with SHA-1, and 32 with SHA-256.
     ensure(matches!(base.0.len(), 20 | 32), Refusal::UnlandableCandidate)?;
     let head = live.state.head_of(&run.terms.branch);
     ensure(head.is_none_or(|it| it == base), Refusal::StaleHead)?;
@@ -74,6 +80,7 @@ fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, R
     Ok(RunChange::Started(PacketV1 { block_versions_optional: Some(versions), ..packet.ok_or(Refusal::WrongState)? }))
 }
 
+/// Records the commit that the worker has made. It must differ from the base, and have an id of the same length.
 fn deliver(run: &Run, commit: &Bytes) -> Result<RunChange, Refusal> {
     require(run.phase == RunPhase::Executing, Refusal::WrongState, Bug::RunDeliversTwice)?;
     let base = &run.packet.as_ref().ok_or(Refusal::WrongState)?.base;
@@ -89,6 +96,7 @@ fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Ref
             run.phase == RunPhase::Executing
         }
         RunEnd::Refused => matches!(run.phase, RunPhase::Gate | RunPhase::MergeWait),
+        // Only the journal or another party ends a run for these reasons.
         RunEnd::Silent
         | RunEnd::TimedOut
         | RunEnd::CheckFailed
@@ -103,11 +111,13 @@ fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Ref
     };
     ensure(is_possible, Refusal::WrongState)?;
     let position = live.mission.depth_of(run).and_then(|it| live.mission.path.get(it));
-    let lands = position.and_then(|it| it.landing).is_some_and(|it| is_in_flight(live.state, &it));
-    require(!lands, Refusal::ResourceReserved, Bug::RunEndsInFlight)?;
+    let has_landing_in_flight = position.and_then(|it| it.landing).is_some_and(|it| is_in_flight(live.state, &it));
+    require(!has_landing_in_flight, Refusal::ResourceReserved, Bug::RunEndsInFlight)?;
     Ok(RunChange::Ended(end, None))
 }
 
+/// Records a reviewer's verdict on the run's commit. An approval lets the run go on to its landing, and any other
+/// verdict ends the run. `packet` is the digest of the packet that the reviewer has seen.
 fn review(
     live: &LiveMission<'_>,
     run: &Run,
@@ -116,8 +126,8 @@ fn review(
     packet: &Digest,
     answer: &ReviewV1,
 ) -> Result<RunChange, Refusal> {
-    let works = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
-    require(!works, Refusal::SelfAuthorization, Bug::AnybodyReviews)?;
+    let shares_person_with_worker = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
+    require(!shares_person_with_worker, Refusal::SelfAuthorization, Bug::AnybodyReviews)?;
     require(run.terms.reviewers.contains(reviewer), Refusal::Unauthorized, Bug::AnybodyReviews)?;
     ensure(run.phase == RunPhase::Review, Refusal::WrongState)?;
     let is_same = run.commit.as_ref() == Some(commit) && run.packet.as_ref().is_some_and(|it| it.digest() == *packet);
@@ -137,9 +147,12 @@ pub(super) fn check_summary(answer: &ReviewV1) -> Result<(), Refusal> {
     ensure(!answer.summary.as_str().trim().is_empty(), Refusal::Incomplete)
 }
 
-/// Lets a confirmed fallback replace the agent. A delivered commit keeps its checks and its review.
+/// Lets a confirmed fallback replace the worker `silent`, which has missed its heartbeats. If the run is open and has
+/// no commit yet, the run ends. Otherwise the fallback becomes the agent, and a delivered commit keeps its checks and
+/// its review.
 ///
-/// Heartbeats are no events, so the journal believes the fallback. A wrong report costs an attempt, and permits nothing.
+/// The journal does not record heartbeats, so it believes the fallback. A wrong report costs an attempt, and permits
+/// nothing.
 fn take_over(
     live: &LiveMission<'_>,
     run: &Run,
@@ -159,7 +172,9 @@ fn take_over(
     })
 }
 
-/// Refuses terms whose parties are no agents of the repository, or would judge their own work.
+/// Checks the terms of a step. Each party must be an enrolled agent with the repository in its scopes. No person may be
+/// behind both a worker and a reviewer, or behind both a panel's member and its chair. The constitution must require
+/// each named check.
 pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Result<(), Refusal> {
     let persons = |agents: &[SubjectId], repository: &Name| -> Result<BTreeSet<SubjectId>, Refusal> {
         let is_agent = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Agent && it.scopes.contains(repository);
@@ -179,8 +194,10 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Resul
     Ok(())
 }
 
-/// No person confirms a branch. So only a delegation has terms, a part of the confirmed ones, and no other branch lands
-/// where the mission needs a review.
+/// Checks that a new branch cannot bypass what persons have confirmed, because no person confirms a branch.
+///
+/// Only a delegation may have terms, and they must be narrower than the terms of the work that it interrupts. No other
+/// branch may land on a ref where the mission's work needs a review, or land at all while a worker is the agent.
 pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let mission = live.mission;
     let contract = &branch.contract;
@@ -190,7 +207,8 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<
         let (_, current) = live.current()?;
         let whole = mission.current_work().ok_or(Refusal::WrongState)?;
         let part = contract.terms.work_optional.as_ref().ok_or(Refusal::Incomplete)?;
-        // Each delegation ends a run of the whole, so the attempts of the whole bound their number.
+        // A delegation needs an open run of the whole work, and interrupts that run. So each delegation uses up an
+        // attempt, which limits the number of delegations.
         ensure(mission.open_run().is_some(), Refusal::WrongState)?;
         let is_part = whole.includes(part)
             && !part.workers.contains(&mission.agent)
@@ -210,7 +228,8 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<
     require(!avoids_review, Refusal::Unauthorized, Bug::LandsUnreviewed)
 }
 
-/// At a position with work, refuses every landing except that of the checked and approved commit.
+/// If workers make the landing of the current position, refuses every landing except that of the run's checked and
+/// approved commit. That landing may waive no check.
 pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Name]) -> Result<(), Refusal> {
     if mission.current_work().is_none() {
         return Ok(());
@@ -223,7 +242,8 @@ pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Nam
     ensure(waived.is_empty(), Refusal::CheckMissing)
 }
 
-/// Refuses a landing outside the open mission by one of its workers, on a ref where their work needs a review.
+/// Checks a landing that names no mission. Refuses it if the proposer is a worker of the open mission on the same ref,
+/// because the worker would bypass its reviewer.
 pub(super) fn check_no_worker(state: &Authority, proposer: &SubjectId, land: &LandPayload) -> Result<(), Refusal> {
     let mission = state.mission_in_slot().and_then(|it| state.mission(it));
     let mut work = mission.into_iter().flat_map(Mission::confirmed_work);

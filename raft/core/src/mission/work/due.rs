@@ -1,4 +1,9 @@
-//! What happens to runs, panels and deadlines without a command.
+//! Derives the events of runs, panels and deadlines that need no command. `derived::due` asks `settlement` first, for
+//! events that record or end something, and later `next_start`, for events that begin something.
+//!
+//! A *stall* is a reason why the work cannot go on by itself. The journal then *calls a founder*: it opens a blocking
+//! branch that a founder must answer. The *principal* is the agent for which the workers act. A *try* is one attempt of
+//! a reviewer, or of an agent in a panel, to give a verdict.
 
 use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
@@ -24,7 +29,7 @@ struct Context<'a> {
 /// The next event that only records or ends something. No RED prevents it.
 pub(in crate::mission) fn settlement(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let context = Context::of(state, number)?;
-    context.run_outcome().or_else(|| context.answered_branch())
+    context.run_outcome().or_else(|| context.finished_branch())
 }
 
 /// The next event that begins something at an unproven position: a panel, a run, or a question to a founder.
@@ -42,6 +47,7 @@ pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -
     }
     match (mission.awaited_panel(), mission.current_work()) {
         (Some(terms), _) => context.panel(terms, mission.current_progress()?),
+        // A mission has at most one open run.
         _ if mission.open_run().is_some() => None,
         (None, Some(terms)) => context.dispatch(terms, mission.current_progress()?),
         (None, None) => context.hand_back(),
@@ -74,6 +80,7 @@ impl Authority {
     }
 }
 
+/// The state time, in milliseconds, that lies `seconds` after `since`.
 fn after(since: u64, seconds: u64) -> u64 {
     since.saturating_add(seconds.saturating_mul(1_000))
 }
@@ -83,7 +90,8 @@ fn panel_deadline(panel: &Panel, terms: &PanelTermsV1) -> u64 {
 }
 
 impl<'a> Context<'a> {
-    /// `None` for a mission without terms and without a question of the journal, as always below feature level 9.
+    /// Returns `None` if this file has nothing to derive for the mission: it has no state of runs, panels or deadlines,
+    /// is not closing, and has no `Stalled` branch. That is always so below feature level 9.
     fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
         let governance = state.governance.as_ref()?;
         let mission = state.mission(number)?;
@@ -94,11 +102,13 @@ impl<'a> Context<'a> {
         is_relevant.then_some(Context { state, governance, number, mission })
     }
 
-    /// Each deadline must be among [`Authority::mission_deadlines`], so that a tick comes for it.
+    /// Whether the state time has reached the deadline. State time advances only with ticks. So each deadline that is
+    /// tested here must also be among [`Authority::mission_deadlines`], which makes sure that a tick comes.
     fn has_passed(&self, deadline: u64) -> bool {
         self.state.clock.state_time >= deadline
     }
 
+    /// The deadlines of the unproven positions on the path.
     fn step_deadlines(&self) -> impl Iterator<Item = u64> {
         let mission = self.mission;
         mission.path.iter().filter(|it| it.proof.is_none()).filter_map(move |it| {
@@ -123,17 +133,20 @@ impl<'a> Context<'a> {
         is_stopped(self.state, self.number, repository, subject) && !Bug::RunIgnoresRed.planted()
     }
 
-    /// The id of a run or panel that the next event begins. Attempt numbers repeat, and so do heads after a recovery.
+    /// A unique id for the run or panel that the next event begins. Attempt numbers repeat, so the id covers the number
+    /// of that event instead. Event numbers can repeat after a recovery, so the id also covers the organism epoch.
     fn next_id(&self) -> Digest {
         let event = (self.governance.scope(), self.number, self.mission.head + 1);
         Digest::of_parts(&[b"redlatch/v1/execution\0", &event.to_canonical()])
     }
 
+    /// Returns the change that ends the open run, or that ends its phase of checks. `None` while the run just goes on.
     fn run_outcome(&self) -> Option<MissionChange> {
         let run = self.mission.open_run()?;
         let position = self.mission.depth_of(run).and_then(|it| self.mission.path.get(it));
         let landing = position.and_then(|it| it.landing);
-        // Only the gate's report ends a committed landing. Another run could land the same work again.
+        // While its landing is in flight, the run must wait for the git gate's report. If the run ended now, the next
+        // run could land the same work again.
         if landing.is_some_and(|it| is_in_flight(self.state, &it)) && !Bug::RunEndsInFlight.planted() {
             return None;
         }
@@ -145,10 +158,12 @@ impl<'a> Context<'a> {
         Some(MissionChange::Run(run.id, change))
     }
 
-    /// Why a run cannot go on.
+    /// The reason why the run must end now. `None` if it can go on.
     fn end_of(&self, run: &Run) -> Option<RunEnd> {
         let mission = self.mission;
         let mut parties = [&run.worker, &mission.agent].into_iter().chain(&run.approver);
+        // The run must be the current attempt at the current position, in the current epoch. A change of agent
+        // interrupts it only before it has delivered its commit.
         let is_current = mission.depth_of(run).is_some_and(|it| it + 1 == mission.path.len())
             && run.epoch == self.governance.organism_epoch
             && (run.worker == mission.agent || run.commit.is_some());
@@ -169,12 +184,13 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Whether a reviewer has had its last try, and no other one is left.
+    /// Whether at least one reviewer has used all its tries, and no enrolled reviewer has a try left.
     fn have_all_failed(&self, reviewers: &[SubjectId]) -> bool {
         let has_failed = |it| !self.mission.has_tries(it);
         reviewers.iter().any(has_failed) && reviewers.iter().all(|it| has_failed(it) || !self.is_enrolled(it))
     }
 
+    /// The time limit of the run's current phase, without the grace period.
     fn phase_seconds(&self, run: &Run) -> u64 {
         match run.phase {
             RunPhase::Executing | RunPhase::Review => run.terms.time_limit_seconds,
@@ -189,10 +205,15 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Drops a declined carry-forward or request to give up, and a question that no longer blocks the work.
-    fn answered_branch(&self) -> Option<MissionChange> {
+    /// Returns the next change that gets rid of a branch that has served its purpose.
+    ///
+    /// The active branch is unblocked if a founder has declined its carry-forward or its request to give up. So is the
+    /// question of a closing mission about a cleanup that has finished meanwhile. A stall, delegation or carry-forward
+    /// is parked once it has left the path.
+    fn finished_branch(&self) -> Option<MissionChange> {
         let mission = self.mission;
         let position = mission.path.last()?;
+        // A person's no starts a new attempt.
         let is_declined = position.attempt > 1 && !mission.may_leave(position);
         if is_declined
             && (mission.kind_at(position) == Some(BranchKind::CarryForward) || mission.asks_to_give_up(position))
@@ -204,13 +225,13 @@ impl<'a> Context<'a> {
         if is_closing && asks_for_cleanup && mission.work.uncleaned.is_empty() && !mission.may_leave(position) {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
-        // The agent of a closing mission can park nothing.
-        let left =
+        // The agent of a closing mission cannot park a branch, so the journal then parks branches of every kind.
+        let leftover =
             mission.branches.values().find(|it| (is_closing || it.kind.is_of_runs()) && !mission.is_on_path(it.number));
-        left.map(|it| MissionChange::BranchParked(it.number))
+        leftover.map(|it| MissionChange::BranchParked(it.number))
     }
 
-    /// Why a founder must decide before anything else begins.
+    /// The reason why a founder must decide before anything else begins. `None` if the work can go on.
     fn stall(&self) -> Option<Stall> {
         let mission = self.mission;
         if self.step_deadlines().any(|it| self.has_passed(it)) {
@@ -222,15 +243,21 @@ impl<'a> Context<'a> {
         } else if let Some(manifest) = mission.manifest()
             && manifest.terms.reviewers.iter().any(|it| !mission.has_tries(it))
         {
-            // The review of a release has no timeout, so the journal does not wait for another reviewer.
+            // One reviewer of the release has used all its tries. The review of a release has no timeout, so waiting
+            // for another reviewer could last forever.
             Some(Stall::NoVerdict)
         } else {
             mission.current_progress()?.stall
         }
     }
 
-    /// What a founder's approval adds to the budget: another round of attempts. A program that the budget has ended
-    /// begins again, so it gets twice what it needed, and at least the first budget. A limit in tokens needs no budget.
+    /// Returns the amount that a founder's approval of this stall adds to the budget.
+    ///
+    /// If the budget did not cover an attempt, the amount pays for another round of attempts. If the budget ran out
+    /// during a program, that program must begin again. So the amount also includes twice what the program needed, and
+    /// is at least the brief's budget. In both cases, what the mission has overspent comes on top.
+    ///
+    /// Other stalls add nothing. That includes a program that has reached a limit in tokens, for which `needed` is 0.
     fn amount(&self, stall: Stall) -> u64 {
         let mission = self.mission;
         let work = self.mission.current_work();
@@ -247,7 +274,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Opens a blocking branch.
+    /// Returns the change that opens a blocking branch, in which a founder decides about the stall.
     fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
         let branch = OpenBranchV1 {
             number: self.mission.last_branch + 1,
@@ -266,7 +293,8 @@ impl<'a> Context<'a> {
         Some(MissionChange::BranchOpened(Box::new(branch), heads(self.state, self.mission)))
     }
 
-    /// Opens the panel, or ends its stage. After the time limit two answers are enough.
+    /// Returns the change that opens the panel, ends its current stage, or calls a founder if the panel cannot finish.
+    /// `None` while the panel waits. A stage normally needs all members, but after the time limit two are enough.
     fn panel(&self, terms: &PanelTermsV1, progress: &Progress) -> Option<MissionChange> {
         if self.is_stopped(&terms.repository, &terms.chair) {
             return None;
@@ -278,12 +306,12 @@ impl<'a> Context<'a> {
         let is_late = self.has_passed(panel_deadline(panel, terms));
         let are_enough = |count: usize, all: usize| count == all || (is_late && count > 1);
         let can_answer = |it: &&SubjectId| self.mission.has_tries(it) || panel.seals.contains_key(*it);
-        let members = terms.members.iter().filter(can_answer).count();
-        if members < 2 || !self.mission.has_tries(&terms.chair) {
+        let able_members = terms.members.iter().filter(can_answer).count();
+        if able_members < 2 || !self.mission.has_tries(&terms.chair) {
             return self.call_founder(Stall::NoVerdict);
         }
         let change = match panel.stage {
-            PanelStage::Sealing if are_enough(panel.seals.len(), members) => RunChange::SealsClosed,
+            PanelStage::Sealing if are_enough(panel.seals.len(), able_members) => RunChange::SealsClosed,
             PanelStage::Revealing if are_enough(panel.answers.len(), panel.seals.len()) => {
                 RunChange::AnswersClosed(panel.answers.values().copied().collect())
             }
@@ -294,7 +322,9 @@ impl<'a> Context<'a> {
         Some(MissionChange::Run(panel.id, change))
     }
 
-    /// Makes the next worker the mission's agent, and then dispatches a run to it.
+    /// Returns the next change towards a new run. A first event makes the chosen worker the mission's agent, and a
+    /// second event dispatches the run to that worker. Calls a founder instead if the terms cannot be met, or if the
+    /// attempts or the budget are used up.
     fn dispatch(&self, terms: &WorkTermsV1, progress: &Progress) -> Option<MissionChange> {
         let mission = self.mission;
         let preferred = progress.worker.as_ref().unwrap_or(&mission.agent);
@@ -306,7 +336,8 @@ impl<'a> Context<'a> {
             return self.call_founder(Stall::Terms);
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;
-            // A founder's approval would only repeat the same delegate, so the work returns to the whole.
+            // A delegation without attempts calls no founder, whose approval would only let the same worker try again.
+            // The mission returns to the work that the delegation has interrupted.
             return if mission.kind_at(position) == Some(BranchKind::Delegation) {
                 position.branch.map(MissionChange::BranchUnblocked)
             } else {
@@ -315,11 +346,12 @@ impl<'a> Context<'a> {
         } else if !is_covered && !Bug::RunOverBudget.planted() {
             return self.call_founder(Stall::Budget);
         }
-        let is_free = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
+        let is_unstopped = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
         // The dispatch waits while stops cover all reviewers or all workers.
-        reviewers.find(is_free)?;
-        let worker = workers.find(is_free)?.clone();
+        reviewers.find(is_unstopped)?;
+        let worker = workers.find(is_unstopped)?.clone();
         let now = self.state.clock.state_time;
+        // If the worker may not retry on its own, a founder must approve each further run.
         if progress.runs > 0 && !self.governance.may_retry(&worker, &terms.branch, now) {
             return self.call_founder(Stall::Attempts);
         }
@@ -330,7 +362,8 @@ impl<'a> Context<'a> {
         Some(MissionChange::Run(self.next_id(), RunChange::Dispatched(dispatch)))
     }
 
-    /// Returns the mission to its principal for an act that no worker service does.
+    /// Makes the principal the mission's agent again, if the next act is one that worker services do not perform, or if
+    /// the current agent is no longer enrolled.
     fn hand_back(&self) -> Option<MissionChange> {
         let principal = self.mission.work.principal.as_ref().filter(|it| self.is_enrolled(it))?;
         let next = self.state.mission_next_act(self.number)?;

@@ -1,4 +1,5 @@
-//! What workers and reviewers have to do now. This follows from the state and decides nothing.
+//! Computes the *duties* of workers, reviewers and the agents of a panel: the jobs that a mission needs from them now.
+//! These services ask the leader for their duties. This module only reads the state, and decides no command.
 
 use redlatch_types::records::{DutyKind, RunPhase};
 use redlatch_types::{Digest, MissionNumber, SubjectId};
@@ -19,36 +20,40 @@ pub struct Duty {
 }
 
 impl Authority {
-    /// The duties of a subject. A stop leaves only the cleaning.
+    /// The duties of a subject. While a stop covers the subject's work, its only duty is to clean up after its runs.
     pub fn duties(&self, subject: &SubjectId) -> Vec<Duty> {
         let Some((number, mission)) = self.mission_in_slot().and_then(|it| Some((it, self.mission(it)?))) else {
             return Vec::from_iter(preparation::duty(self, subject));
         };
         let executing = mission.open_run().filter(|it| it.phase == RunPhase::Executing).map(|it| it.id);
         let uncleaned = mission.work.uncleaned.iter();
-        let own = uncleaned.filter(|(id, worker)| *worker == subject && Some(**id) != executing);
+        let to_clean = uncleaned.filter(|(id, worker)| *worker == subject && Some(**id) != executing);
         let current = match mission.awaited_panel() {
             Some(_) => self.panel_duty(number, mission, subject),
             None => self.run_duty(number, mission, subject),
         };
+        // A service that has used all its tries is not asked for a verdict again.
         let current = current.filter(|(kind, _)| !kind.gives_verdict() || mission.has_tries(subject));
-        let all = own.map(|(id, _)| (DutyKind::Clean, *id)).chain(current);
+        let all = to_clean.map(|(id, _)| (DutyKind::Clean, *id)).chain(current);
         all.map(|(kind, id)| Duty { mission: number, kind, id }).collect()
     }
 
+    /// The subject's duty in the current stage of the panel, with the panel's id.
     fn panel_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
         let terms = mission.awaited_panel()?;
         let panel = mission.current_progress()?.panel.as_ref()?;
         let has_sealed = panel.seals.contains_key(subject);
-        let (kind, is_own) = match panel.stage {
+        let (kind, is_for_subject) = match panel.stage {
             PanelStage::Sealing => (DutyKind::Seal, terms.members.contains(subject) && !has_sealed),
             PanelStage::Revealing => (DutyKind::Reveal, has_sealed && !panel.answers.contains_key(subject)),
             PanelStage::Choosing => (DutyKind::Choose, terms.chair == *subject),
         };
-        let is_free = |it| !is_stopped(self, number, &terms.repository, it);
-        (is_own && is_free(subject) && is_free(&mission.agent)).then_some((kind, panel.id))
+        let is_unstopped = |it| !is_stopped(self, number, &terms.repository, it);
+        (is_for_subject && is_unstopped(subject) && is_unstopped(&mission.agent)).then_some((kind, panel.id))
     }
 
+    /// The subject's duty for the last run, with the run's id. After the run has ended, a worker that is still the
+    /// mission's agent also claims later steps, and completes the mission.
     fn run_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
         let run = mission.work.run.as_ref()?;
         let needs_runner = mission.current_contract().is_some_and(|it| it.method.needs_runner());
@@ -61,11 +66,11 @@ impl Authority {
             (_, NextAct::Complete) => DutyKind::Complete,
             _ => return None,
         };
-        let is_own = if kind == DutyKind::Review {
+        let is_for_subject = if kind == DutyKind::Review {
             run.terms.reviewers.contains(subject)
         } else {
             mission.agent == *subject && mission.is_unattended()
         };
-        (is_own && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some((kind, run.id))
+        (is_for_subject && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some((kind, run.id))
     }
 }

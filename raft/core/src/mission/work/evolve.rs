@@ -1,5 +1,9 @@
 //! Applies the events of a mission to its runs and panels. Checks nothing and cannot fail.
 //!
+//! The *progress* of a position is what all attempts at that position share. Its *findings* are the numbers of the
+//! events whose texts the next worker receives, such as reviews and debriefs. Its *stall* is a reason to call a
+//! founder.
+//!
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use std::collections::BTreeMap;
@@ -34,6 +38,7 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
     };
     let work = &mut update.mission.work;
     match &event.change {
+        // An approved carry-forward passes from the mission that ends to the next mission that opens.
         MissionChange::Opened => work.received = missions.carried.take(),
         MissionChange::Closed(_) => {
             let (head, _) = work.carry_forward.filter(|(_, is_approved)| *is_approved)?;
@@ -44,7 +49,7 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
         MissionChange::Landed(intent) => {
             let depth = update.mission.depth_of(update.mission.open_run()?)?;
             if update.mission.path.get(depth)?.landing == Some(*intent) {
-                update.enter(RunPhase::Landed);
+                update.enter_phase(RunPhase::Landed);
             }
         }
         MissionChange::BranchOpened(branch, _) => update.branch_opened(branch)?,
@@ -70,7 +75,8 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
     Some(())
 }
 
-/// Starts the deadline of each position with terms that the work has reached.
+/// Starts the clock for the deadline of each position on the path that has terms, unless that clock already runs. No
+/// clock starts while the mission waits for a founder.
 pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNumber) -> Option<()> {
     let mission = state.missions.as_mut()?.live.get_mut(&number).filter(|it| !it.waits_for_founder())?;
     let has_terms = |position: &&Position| mission.contract_at(position).is_some_and(|it| !it.terms.is_empty());
@@ -82,7 +88,8 @@ pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNum
 }
 
 impl Progress {
-    fn remember(&mut self, head: u64) {
+    /// Adds the event with this number to the findings, and drops the oldest findings beyond the limit.
+    fn add_finding(&mut self, head: u64) {
         self.findings.push(head);
         self.findings.drain(..self.findings.len().saturating_sub(RUN_FINDINGS_MAX));
     }
@@ -104,7 +111,7 @@ impl Update<'_> {
         self.current_progress()?.panel.as_mut()
     }
 
-    fn enter(&mut self, phase: RunPhase) -> Option<&mut Run> {
+    fn enter_phase(&mut self, phase: RunPhase) -> Option<&mut Run> {
         let run = self.mission.work.run.as_mut()?;
         run.phase = phase;
         run.since = self.now;
@@ -124,7 +131,7 @@ impl Update<'_> {
         match change {
             RunChange::Dispatched(dispatch) => self.dispatched(id, dispatch)?,
             RunChange::Started(packet) => {
-                let run = self.enter(RunPhase::Executing)?;
+                let run = self.enter_phase(RunPhase::Executing)?;
                 run.packet = Some(packet.clone());
                 let worker = run.worker.clone();
                 let terms = run.terms.clone();
@@ -132,14 +139,14 @@ impl Update<'_> {
                 self.mission.used.extend(terms.hosts.into_iter().chain([terms.branch.repository]));
             }
             RunChange::Delivered(commit) => {
-                self.enter(RunPhase::Gate)?.commit = Some(commit.clone());
-                self.current_progress()?.remember(head);
+                self.enter_phase(RunPhase::Gate)?.commit = Some(commit.clone());
+                self.current_progress()?.add_finding(head);
             }
             RunChange::Checked(_) => {
-                self.enter(RunPhase::Review);
+                self.enter_phase(RunPhase::Review);
                 self.current_progress()?.failures = 0;
             }
-            RunChange::Approved(reviewer) => self.enter(RunPhase::MergeWait)?.approver = Some(reviewer.clone()),
+            RunChange::Approved(reviewer) => self.enter_phase(RunPhase::MergeWait)?.approver = Some(reviewer.clone()),
             RunChange::Ended(end, _) => self.ended(*end)?,
             RunChange::Cleaned => {
                 self.mission.work.uncleaned.remove(id);
@@ -160,10 +167,10 @@ impl Update<'_> {
                 progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
             }
             RunChange::Reserved(service, meter) => {
-                self.count(service, meter);
+                self.apply_meter(service, meter);
                 self.mission.work.meters.insert(service.clone(), meter.clone());
             }
-            RunChange::Settled(service, meter) => self.count(service, meter),
+            RunChange::Settled(service, meter) => self.apply_meter(service, meter),
             RunChange::OverBudget(_, needed) => self.over_budget(*needed)?,
             RunChange::NoVerdict(service) => self.failed_try(service)?,
             RunChange::Ready(_) | RunChange::Unready(_) | RunChange::ReadinessWaived(_) => {}
@@ -171,8 +178,9 @@ impl Update<'_> {
         Some(())
     }
 
-    /// Replaces the program's earlier report. What an earlier program of the service has reserved stays spent.
-    fn count(&mut self, service: &SubjectId, meter: &MeterV1) {
+    /// Counts a program's cost and usage in the mission's totals, in place of that program's earlier report. What an
+    /// earlier program of the same service has reserved stays spent.
+    fn apply_meter(&mut self, service: &SubjectId, meter: &MeterV1) {
         let earlier = self.mission.work.meters.remove(service).filter(|it| it.program == meter.program);
         let (cost, usage) = earlier.map(|it| (it.cost, it.usage)).unwrap_or_default();
         self.mission.spent = self.mission.spent.saturating_sub(cost).saturating_add(meter.cost);
@@ -184,16 +192,17 @@ impl Update<'_> {
         let progress = self.current_progress()?;
         progress.stall = Some(Stall::OverBudget);
         progress.needed = Some(needed);
-        progress.remember(head);
+        progress.add_finding(head);
         Some(())
     }
 
-    /// The reason of the last try joins the findings, which a founder reads.
+    /// Counts a try in which the service gave no verdict. If this was its last try, the event with the reason is added
+    /// to the findings, which a founder reads.
     fn failed_try(&mut self, service: &SubjectId) -> Option<()> {
         let head = self.event.head;
         *self.current_progress()?.failed_tries.entry(service.clone()).or_default() += 1;
         if !self.mission.has_tries(service) {
-            self.current_progress()?.remember(head);
+            self.current_progress()?.add_finding(head);
         }
         Some(())
     }
@@ -235,26 +244,30 @@ impl Update<'_> {
         Some(())
     }
 
-    /// Begins the next attempt, and chooses its worker.
+    /// Ends the run, and begins the next attempt at its position. Depending on the reason, the position stalls, the
+    /// same worker tries again, or a fallback takes over.
     fn ended(&mut self, end: RunEnd) -> Option<()> {
         let is_revised = end == RunEnd::ChangeRequested;
-        let run = self.enter(if is_revised { RunPhase::Revising } else { RunPhase::Failed })?.clone();
+        let run = self.enter_phase(if is_revised { RunPhase::Revising } else { RunPhase::Failed })?.clone();
         if let Some(depth) = self.mission.depth_of(&run) {
             self.mission.path.get_mut(depth)?.restart();
         }
         let progress = self.mission.work.progress.get_mut(&run.position)?;
-        progress.remember(self.event.head);
+        progress.add_finding(self.event.head);
         match end {
             RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
             RunEnd::NoVerdict => progress.stall = Some(Stall::NoVerdict),
-            // Another commit would wait for the same parties.
+            // The worker has delivered, so others have not answered in time. Call a founder, because another commit
+            // would only wait for the same parties.
             RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
             RunEnd::TimedOut | RunEnd::Unready | RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::Silent => {
+                // Switch to a fallback at once.
                 progress.failures = RUN_FAILURES_MAX;
             }
             RunEnd::ProgramFailed | RunEnd::ForbiddenPath | RunEnd::Lost | RunEnd::CheckFailed => {
                 progress.failures += 1
             }
+            // A stopped run uses up no attempt.
             RunEnd::Stopped => progress.runs = progress.runs.saturating_sub(1),
             RunEnd::Refused
             | RunEnd::ChangeRequested
@@ -266,6 +279,7 @@ impl Update<'_> {
         if progress.failures >= RUN_FAILURES_MAX {
             progress.failures = 0;
             progress.worker = match (&self.event.basis, end) {
+                // The fallback that has reported the silence takes over.
                 (MissionBasis::Command(fallback), RunEnd::Silent) => Some(fallback.subject_id.clone()),
                 _ => run.terms.fallbacks_of(&run.worker).next().cloned(),
             };
@@ -273,6 +287,8 @@ impl Update<'_> {
         Some(())
     }
 
+    /// Follows a change of agent. When a worker takes over from an agent that is not a worker, that agent becomes the
+    /// principal, for which the workers act. When the new agent is not a worker, the mission has no principal.
     fn assigned(&mut self, agent: &SubjectId) -> Option<()> {
         let workers = self.mission.workers();
         let previous = &self.mission.agent;
@@ -285,10 +301,12 @@ impl Update<'_> {
         Some(())
     }
 
-    /// After a founder's answer the position has all its attempts and its whole time again, unless the agent has asked.
+    /// Stores a proposed carry-forward, or resets the position that a stall interrupts. After the founder's answer,
+    /// that position then has all its attempts and its whole time again. The agent's own request to give up resets
+    /// nothing.
     fn branch_opened(&mut self, branch: &OpenBranchV1) -> Option<()> {
         if branch.kind == BranchKind::CarryForward {
-            self.mission.work.carry_forward = Some((self.event.head, false));
+            self.mission.work.carry_forward = Some((self.event.head, false)); // Not approved yet.
         } else if branch.kind == BranchKind::Stalled && branch.contract.digest != Stall::GiveUp.digest() {
             self.mission.work.progress.values_mut().for_each(|it| it.since = None);
             if let Some(failed) = self.mission.path.last_mut().filter(|it| it.failure.is_some()) {
@@ -304,7 +322,7 @@ impl Update<'_> {
         Some(())
     }
 
-    /// Takes a founder's answer about the current branch.
+    /// Applies a founder's answer, if the current branch is a carry-forward or a stall.
     fn answered(&mut self, is_approved: bool) -> Option<()> {
         let branch = self.mission.branches.get(&self.mission.path.last()?.branch?)?;
         let work = &mut self.mission.work;
@@ -317,18 +335,19 @@ impl Update<'_> {
                 work.uncleaned.clear();
             }
             if work.run.as_ref().is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed)) {
-                self.enter(RunPhase::Archived);
+                self.enter_phase(RunPhase::Archived);
             }
-            self.interrupted_progress()?.remember(head);
+            self.interrupted_progress()?.add_finding(head);
         }
         Some(())
     }
 
-    /// The last report of a delegation is its debrief, and returns to the position that it has interrupted.
+    /// Drops the progress of the position that the work leaves. If that position is a delegation, its last finding is
+    /// its debrief. The debrief is added to the findings of the position that the delegation has interrupted.
     fn advanced(&mut self) -> Option<()> {
         let id = self.mission.current_id()?;
         let debrief = self.mission.work.progress.remove(&id)?.findings.pop()?;
-        self.interrupted_progress()?.remember(debrief);
+        self.interrupted_progress()?.add_finding(debrief);
         Some(())
     }
 }

@@ -1,4 +1,6 @@
 //! The phase *gate* of a run: all named checks must pass on its commit before a reviewer sees it.
+//!
+//! This phase is unrelated to the git gate. `due` asks this module for the phase's time limit and outcome.
 
 use redlatch_types::records::{CheckV1, RunChange, RunEnd, WorkTermsV1};
 
@@ -12,43 +14,49 @@ pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTermsV
     terms.checks.iter().all(|name| required().any(|it| it.name == *name))
 }
 
-/// Whether persons have changed what the run was started under.
+/// Whether the rules have changed since the run began: a confirmed check is no longer required, or the repository's
+/// blocks have new versions.
 pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
     let versions = governance.constitution.block_versions(&run.terms.branch.repository);
     !has_checks(governance, &run.terms) || run.packet.iter().any(|it| it.block_versions_optional != Some(versions))
 }
 
-/// How long the checks may take if they run one after the other, in seconds. A check with terms can run twice, each
-/// time after two setups: one for the cache, and its own. A check that reads sources gets two more limits for its base.
+/// How long all checks of the repository may take if they run one after the other, in seconds.
+///
+/// Each check counts with a multiple of its own time limit. A plain check runs once, and a check with terms can run
+/// twice. If the check has a setup, two setups precede each of those two runs: one for the cache, and one for the run
+/// itself. That makes six. A check that reads sources gets its limit twice more, for the base commit.
 pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
-    let own = checks.filter(|it| it.repository == run.terms.branch.repository);
+    let repository_checks = checks.filter(|it| it.repository == run.terms.branch.repository);
     let runs = |it: &CheckV1| match it.terms.setup_optional {
         Some(_) => 6_u64,
         None if it.terms.is_empty() => 1,
         None => 2,
     };
     let base_runs = |it: &CheckV1| -> u64 { if it.reads_sources() { 2 } else { 0 } };
-    own.map(|it| (runs(it) + base_runs(it)) * it.time_limit_seconds).sum()
+    repository_checks.map(|it| (runs(it) + base_runs(it)) * it.time_limit_seconds).sum()
 }
 
-/// The end of the phase. `None` while a result is missing, and none has failed.
+/// Returns the change that ends the phase: `Checked` if all checks have passed, or `Ended` as soon as one has failed.
+/// Otherwise returns `None`, because a result is still missing.
 pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     let governance = state.governance.as_ref()?;
     let land = run.landing()?;
     let constitution = &governance.constitution;
     let branch = &land.resource;
     let job = |check: &CheckV1| state.check_job(&land, None, check);
-    // The commit can contain changes of every worker.
+    // The commit can contain changes of every worker, so a result counts only if its runner may check each of them.
     let is_independent = |job: &&CheckJob| run.terms.workers.iter().all(|it| state.passed_check(job, it).is_some());
+    // Returns the results of the checks, or `None` unless all of them have passed.
     let passed = |checks: &[&CheckV1]| -> Option<Vec<_>> {
         checks.iter().map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker)).collect()
     };
     let mut checks = Vec::from_iter(constitution.checks_of(branch));
-    // The results of the ref's own checks say which blocks add theirs.
+    // The results of the ref's own checks list the blocks that the commit touches. Those blocks' checks must pass too.
     if let Some(results) = passed(&checks) {
-        let signed = Vec::from_iter(results.iter().flat_map(|it| it.blocks.clone()));
-        let touched = constitution.touched_blocks(branch, &signed);
+        let signed_blocks = Vec::from_iter(results.iter().flat_map(|it| it.blocks.clone()));
+        let touched = constitution.touched_blocks(branch, &signed_blocks);
         checks.extend(touched.into_iter().flat_map(|it| it.checks_of(branch)));
     }
     let mut results = checks.iter().filter_map(|it| job(it)?.result.as_ref());

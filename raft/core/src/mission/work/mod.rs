@@ -1,7 +1,7 @@
 //! Steps that run by themselves: their runs, panels and deadlines.
 //!
 //! A mission has at most one open run, which belongs to one attempt at one position. Workers and reviewers only report.
-//! The journal derives each dispatch, each crossover, and each call for a founder.
+//! The journal itself decides when to dispatch a run, when a fallback replaces a worker, and when to call a founder.
 //!
 //! - `due` finds what follows from the state.
 //! - `duties` says what each service has to do.
