@@ -1,4 +1,8 @@
-//! The checks that are common to all client commands.
+//! The checks that are common to all client commands. Each handler of such a command calls `check_client` first.
+//!
+//! A client command has a *payload*, which says what to do, and a signed *envelope*, which names the caller, an event
+//! id, an expiry and the payload's digest. A command with a known event id and the same payload is a *repeat*. It gets
+//! the outcome of its first run, and changes nothing.
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX};
@@ -20,7 +24,7 @@ pub(crate) enum ClientCheck<'a> {
     Repeat(Accepted),
 }
 
-/// Fields of a payload that the signed envelope may name as well.
+/// The values of a payload that the signed envelope may state as well. If the envelope states a value, both must agree.
 pub(crate) trait EnvelopeFields {
     fn target(&self) -> Digest;
     fn mission(&self) -> Option<&MissionId> {
@@ -93,8 +97,8 @@ fn check_envelope_fields(
     ensure(agree, Refusal::CandidateMismatch)
 }
 
-/// Checks that the caller may send commands, and that this command is current. Recognises
-/// repeats.
+/// Checks that the caller may send commands, and that this command is within its lifetime. Returns the caller, or the
+/// first outcome if the command is a repeat.
 pub(crate) fn check_client<'a, T: EnvelopeFields>(
     state: &'a Authority,
     command: &ClientCommand<T>,
@@ -108,6 +112,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
         && envelope.issuer == subject.subject_id
         && envelope.actor_kind == subject.actor_kind;
     require(names_itself, Refusal::Unauthorized, Bug::CallerFromTheBody)?;
+    // A brain only advises, so it may send no command.
     if subject.actor_kind == ActorKind::Brain {
         return Err(Refusal::Unauthorized);
     }
@@ -121,8 +126,8 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
     }
     let remembered = state.idempotency.get(&subject.subject_id);
     if let Some(first) = remembered.and_then(|m| m.get(&envelope.event_id)) {
-        let same = first.payload_digest == envelope.payload_digest;
-        return if same && !Bug::RepeatRefused.planted() {
+        let is_same_payload = first.payload_digest == envelope.payload_digest;
+        return if is_same_payload && !Bug::RepeatRefused.planted() {
             Ok(ClientCheck::Repeat(first.accepted.clone()))
         } else {
             Err(Refusal::IdempotencyConflict)
@@ -134,7 +139,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
     Ok(ClientCheck::New(subject))
 }
 
-/// Who sent the command, for the event that answers it.
+/// Returns the record of who has sent the command, with its signed bytes. The command's event carries this record.
 pub(crate) fn origination<T>(command: &ClientCommand<T>, subject: &SubjectId) -> Box<Origination> {
     let envelope = command.envelope.record();
     Box::new(Origination {

@@ -1,14 +1,18 @@
 //! A "no" stays: from [`SCOPE_LEVEL`] on, work that a person has declined never lands without persons.
 //!
-//! One decline is enough, however its intent ends. The state keeps the commit and the tree of each declined landing, and
-//! a mission marks its step. The state forgets no decline: older ones move into a Bloom filter of a fixed size. That
-//! filter can err in only one way, which is to ask persons about other work too.
+//! One decline is enough, however its intent ends. The state keeps the commit and the tree of each declined landing. If
+//! the landing belongs to a mission, the mission's step is marked as declined too. The state forgets no decline: older
+//! ones move into a Bloom filter of a fixed size. A false match in that filter only sends other work to persons too.
+//!
+//! A landing lists its *contents*: the ids of its commits and trees, and fingerprints of its changed lines. FREEZE
+//! compares them with the refused work. If they match, the intent gets a *warning*, and persons decide it.
 //!
 //! From [`TEAM_LEVEL`] on, a person's removal from the queue and a stop's rollback are such a "no" too. The state also
 //! keeps the changed lines, so it recognises the work under other ids. After a failed rollback, persons decide every
-//! landing on the branch, until they have approved one: the revert, or another one with which they keep the work.
+//! landing on the branch, until a landing that they have approved takes effect. That landing *closes* the rollback: it
+//! is either the revert, or another landing with which persons choose to keep the work.
 //!
-//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
+//! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
 use redlatch_types::event::Origination;
 use redlatch_types::limits::{OWNER_RULES_BYTES_MAX, SCOPE_LEVEL, TEAM_LEVEL};
@@ -24,12 +28,15 @@ pub use crate::authority::declined::{Declined, LINES_MAX, RECENT_MAX};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
-/// The name in the place of a person, if a stop has undone the work.
+/// The name that is recorded in place of the declining person if a stop has undone the work.
 const SENTINEL_NAME: &str = "sentinel";
-/// A list of touched rules has a digest and one byte for each rule, and a rule has more than 16 bytes.
+/// Size limit for a landing's list of the owner rules that it touches. The list has a digest, and one byte for each
+/// rule.
+/// A rule itself takes more than 16 bytes, so a sixteenth of the limit for all rules is enough.
 const OWNED_LIST_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
 
-/// Why persons must decide a landing. `None` if no refusal or failed rollback concerns it.
+/// Returns the warning because of which persons must decide a landing. `None` if neither refused work nor a failed
+/// rollback concerns the landing.
 fn earlier_decline(
     state: &Authority,
     land: &LandPayload,
@@ -48,13 +55,15 @@ fn earlier_decline(
             state.declined.of_landing(land, contents)
         }
     };
+    // `Unlisted` and `Forgotten` only say that a match cannot be ruled out, so a failed rollback takes precedence.
     match of_step().or_else(of_work) {
         Some(it) if !matches!(it.relation, DeclineRelation::Unlisted | DeclineRelation::Forgotten) => Some(it),
-        no_match => failed_rollback(state, land, contents).or(no_match),
+        no_certain_match => failed_rollback(state, land, contents).or(no_certain_match),
     }
 }
 
-/// The open rollback that a landing would close: the one whose work it takes back, or else the first on its branch.
+/// Returns the warning about the failed rollback that this landing would close. That is the rollback whose work the
+/// landing reverts, or else the oldest failed rollback on its branch. `None` if the branch has no failed rollback.
 fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
     let mut open = state.not_undone.iter().filter(|(branch, _)| *branch == land.resource).map(|(_, intent)| intent);
     let first = open.clone().next()?;
@@ -64,7 +73,8 @@ fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&Cont
     Some(EarlierDeclineV1 { relation: DeclineRelation::NotUndone, decliner_optional: Some(decliner) })
 }
 
-/// Checks the form of a proposal's contents. Returns the decline because of which persons decide it.
+/// Checks the form of a proposal's contents. Returns the warning because of which persons must decide the proposal, if
+/// there is one.
 pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<EarlierDeclineV1>, Refusal> {
     let contents = proposal.contents_optional.as_deref();
     let Some(land) = proposal.payload.land() else {
@@ -76,9 +86,11 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
 }
 
-/// Checks the form of what a commit brings.
+/// Checks that the contents of `commit` list few enough ancestors, and that all ids have the length of `commit`.
 pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
-    // A tagged element counts as an id of the wrong length if it is malformed, or below its level.
+    // From `TEAM_LEVEL` on, the list of ancestors can end with two tagged elements that are not ids: the touched owner
+    // rules and the changed lines. A tagged element that is malformed, or that comes below that level, is treated as an
+    // id, and so is refused for its length.
     let has_owned = contents.owned_list().is_some_and(|it| it.len() <= OWNED_LIST_BYTES_MAX);
     let tagged = usize::from(contents.lines().is_some()) + usize::from(has_owned);
     let listed = contents.ancestors_optional.as_deref().unwrap_or_default();
@@ -89,7 +101,8 @@ pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &
     ensure(ids.all(|it| it.0.len() == commit.0.len()), Refusal::UnlandableCandidate)
 }
 
-/// The contents that an intent binds. They matter only if a person can decline it, or has declined in its repository.
+/// Returns the contents that the new intent stores. They are needed only if persons decide the intent and so can
+/// decline it, or if its repository already has refused work to compare them with. Otherwise this returns `None`.
 pub(crate) fn contents_of_intent(
     state: &Authority,
     proposal: &ProposalV1,
@@ -100,13 +113,13 @@ pub(crate) fn contents_of_intent(
     proposal.contents_optional.clone().filter(|_| matters)
 }
 
-/// Refuses the next step of a landing without persons, or of an approved change, if it has gained a warning
-/// since the freeze.
+/// Refuses the next step of a landing that would get a new warning now, because work was refused after its freeze. This
+/// applies to a landing that persons do not decide, and to a landing that uses the approvals of an earlier review.
 pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
+    let is_without_persons = intent.required_authority_variant != AuthorityVariant::Human;
     let contents = intent.contents_optional.as_deref();
     let mission = intent.mission_id_optional.as_ref();
-    let land = intent.payload.land().filter(|_| is_alone || intent.approved_review().is_some());
+    let land = intent.payload.land().filter(|_| is_without_persons || intent.approved_review().is_some());
     let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
     require(
         earlier.is_none_or(|it| intent.declined_optional.as_deref() == Some(&it)),
@@ -126,7 +139,7 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
     let decliner = DeclinerV1 { person: person.clone(), intent_digest: digest };
     let contents = intent.contents_optional.iter();
     let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from_optional));
-    // The candidate of a pull request is a merge commit that changes with the base.
+    // Remember the requested head too. The candidate of a pull request is a merge commit that changes with the base.
     let requested = intent.pull_request_optional.iter().map(|it| &it.head);
     let requested = requested.chain(intent.request_optional.iter().map(|it| &it.head));
     state.declined.insert(DeclinedLanding {
@@ -162,14 +175,14 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
         return None;
     }
     let entry = state.request(&id)?;
-    let own = state.request_facts.get(&id).and_then(|it| it.own.as_ref());
+    let listed_contents = state.request_facts.get(&id).and_then(|it| it.own.as_ref());
     let built = entry.landing().map(|it| it.new).filter(|it| *it != entry.request.land.new);
     state.declined.insert(DeclinedLanding {
         repository: entry.request.land.resource.repository.clone(),
         objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
         decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
         cause: Some(DeclineRelation::Removed),
-        lines: own.and_then(ContentsV1::lines),
+        lines: listed_contents.and_then(ContentsV1::lines),
     });
     Some(())
 }
@@ -192,7 +205,8 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     Some(())
 }
 
-/// Records whether the rollback of a landing has failed. Skips tags, because no later landing could close theirs.
+/// Records whether the rollback of a landing has failed. Skips tags, because a tag gets no later landing that could
+/// close its failed rollback.
 pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, outcome: OutcomeKind) -> Option<()> {
     let branch = order.resource.git_ref().filter(|it| !it.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
     state.not_undone.retain(|(_, it)| *it != order.intent_digest);
@@ -202,8 +216,8 @@ pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, 
     Some(())
 }
 
-/// Ends the warning about a full memory or a failed rollback, once a landing has taken effect that persons have approved
-/// with that warning.
+/// Called when a landing has taken effect. If persons have approved it with a warning that the state has forgotten
+/// changed lines, or with a warning about a failed rollback, later landings no longer get that warning.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(digest)?.intent;
     let warning = intent.declined_optional.as_ref()?;

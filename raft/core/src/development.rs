@@ -1,9 +1,9 @@
 //! The genesis of a development organism.
 //!
-//! A development organism starts in POLICY_AUTONOMOUS at epoch 2 with one grant per agent. So its
-//! first landing (a change of a Git reference) needs no approval by persons. Mode, grant, tier and
-//! epoch are checked as in production. Its origin is `redlatch-dev`, and gates and auditors of
-//! production refuse it. `redlatch init --dev`, the simulator and the tests use this module.
+//! A development organism starts in POLICY_AUTONOMOUS at epoch 2 with one grant per agent. So its first landing (a
+//! change of a Git reference) needs no approval by persons. Mode, grant, tier and epoch are checked as in production.
+//! Its checkpoints have the origin `redlatch-dev`, which gates and auditors of production refuse.
+//! `redlatch init --dev`, the simulator and the tests use this module.
 
 pub mod authenticator;
 
@@ -43,7 +43,7 @@ pub struct Parties {
     pub subjects: Vec<Subject>,
     /// Repository that the grants cover, with all refs below `refs/heads/`.
     pub repository: Name,
-    /// Keys of persons among the subjects. Without any, no person can decide.
+    /// Passkeys of the persons among the subjects. If the list is empty, no person can decide.
     pub human_keys: Vec<HumanKeyV1>,
 }
 
@@ -87,9 +87,9 @@ pub fn genesis_at(parties: Parties, feature_level: u64) -> GenesisV1 {
 /// The refs that agents of an organism for benchmarks may change by policy.
 pub const BENCH_REFS: &str = "refs/bench/";
 
-/// Builds the genesis of an organism for benchmarks. In addition to [`genesis`], a policy decides
-/// every landing below [`BENCH_REFS`]. Such an intent starts no ballot. It waits for a receipt of
-/// the gate `bench`, so a benchmark can measure the journal without the verifiers.
+/// Builds the genesis of an organism for benchmarks. In addition to [`genesis`], a policy decides every landing below
+/// [`BENCH_REFS`]. Such an intent starts no ballot. It waits for a runner's receipt for the command named `bench`, so a
+/// benchmark can measure the journal without the verifiers.
 pub fn genesis_for_benchmarks(parties: Parties) -> GenesisV1 {
     let bench_refs = ResourceScope { repository: parties.repository.clone(), ref_prefix: text(BENCH_REFS) };
     let mut terms = terms(parties, SERVED_LEVEL);
@@ -149,8 +149,8 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
     }
 }
 
-/// The default number of persons who must approve a decision: all persons with a key but two, at
-/// least one. One person proposes and cannot approve, and another one may be away.
+/// The default number of persons who must approve a decision: two fewer than the persons who have a key, but at
+/// least one. The reason for two is that one person proposes and cannot approve, and another person may be away.
 pub fn approvals_required(human_keys: &[HumanKeyV1]) -> u64 {
     let persons: BTreeSet<&SubjectId> = human_keys.iter().map(|key| &key.subject_id).collect();
     let required = persons.len().saturating_sub(2);
@@ -165,7 +165,8 @@ fn text(text: &str) -> Text {
     Text::lossy(text)
 }
 
-/// The relying party for browsers. Builds below [`APPROVAL_LEVEL`] know the first one only.
+/// Returns the constitution's list of further relying parties, with one entry for browsers. The list is empty below
+/// [`APPROVAL_LEVEL`], whose builds know only the relying party in `webauthn_rp_id`.
 fn relying_parties(feature_level: u64) -> Vec<RelyingPartyV1> {
     let browser = RelyingPartyV1 { rp_id: text(WEBAUTHN_RP_ID), origins: vec![text(BROWSER_ORIGIN)] };
     match feature_level {

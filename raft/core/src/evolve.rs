@@ -1,6 +1,9 @@
 //! `evolve`: applies one event to the state. It checks nothing and cannot fail.
 //!
-//! It skips records that an event names and the state does not have. So even a replay of damaged
+//! Nodes call it for each event that `decide` returns, and readers call it when they replay leaves. Most functions here
+//! are named after the event that they apply.
+//!
+//! If an event names a record that the state does not have, that record is skipped. So even a replay of damaged
 //! leaves ends in some state and never in a panic.
 
 mod stops;
@@ -162,7 +165,9 @@ fn authorized(state: &mut Authority, body: &Authorized) {
     intent_index::update(state, &digest);
 }
 
-/// The subjects on whose word a decision rests. Verifiers are no subjects.
+/// Returns the subjects on which a decision relies: the persons who have approved, or the runners whose receipts a
+/// policy has used. A stop of one of them then covers the intent. Empty for the quorum, because verifiers are not
+/// subjects.
 fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
     let Some(governance) = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL) else {
         return Vec::new();
@@ -177,6 +182,7 @@ fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
     }
 }
 
+/// Stores the marker, and charges the action to its grant: to the budget, the canary and the daily budget.
 fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
     state.issued.marker = marker.marker;
     state.stepped.insert(marker.intent_digest);
@@ -243,10 +249,12 @@ fn constitution_amended(state: &mut Authority, next: &ConstitutionV1) {
 }
 
 fn level_raised(state: &mut Authority, level: u64) {
-    // Below level 11 a recovery leaves no note, but its lost leaves may have raised the level and had calls.
-    let may_have_lost = state.governance.as_ref().is_some_and(|it| it.feature_level < TEAM_LEVEL && it.history > 0);
+    // Below level 11, the state does not record that a recovery has lost leaves. But such leaves may have raised the
+    // level and contained guarded calls. So after any earlier recovery, assume that calls were lost.
+    let may_have_lost_calls =
+        state.governance.as_ref().is_some_and(|it| it.feature_level < TEAM_LEVEL && it.history > 0);
     govern(state, |it| it.feature_level = level);
-    if may_have_lost {
+    if may_have_lost_calls {
         repeats::leaves_lost(state);
     }
     heads::forget_free(state);
@@ -261,7 +269,8 @@ fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, p
     }
 }
 
-/// The epoch that is published in the same entry also says that there is no key.
+/// Removes the quorum's key. `epoch.quorum_key_epoch` needs no change here: an `EpochPublished` event in the same entry
+/// resets it.
 fn key_voided(state: &mut Authority) {
     govern(state, |it| it.quorum_key = None);
 }
@@ -280,8 +289,9 @@ fn repository_added(governance: &mut Governance, added: &RepositoryV1) {
 }
 
 fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
-    let known = governance.human_keys.get(&key.id());
-    let stored = HumanKey { key: key.clone(), counter: known.map_or(key.counter, |stored| stored.counter) };
+    // A key that is already enrolled keeps its signature counter.
+    let previous = governance.human_keys.get(&key.id());
+    let stored = HumanKey { key: key.clone(), counter: previous.map_or(key.counter, |stored| stored.counter) };
     governance.human_keys.insert(key.id(), stored);
 }
 
@@ -299,8 +309,8 @@ fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &A
 
 fn boot_counted(state: &mut Authority, claim: &BootClaimV1, key: PublicKey) {
     if let Some(governance) = &state.governance {
-        // Ballots end with their roster. So a verifier that returns to its seat later cannot have
-        // forgotten a vote that still counts.
+        // Forget the boots of verifiers that have left the roster. That is safe, because ballots end with their roster.
+        // So a verifier that returns to its seat later cannot have forgotten a vote that still counts.
         let is_seated = |key: &PublicKey| governance.roster.verifier_by_vote_key(key).is_some();
         state.boots.retain(|key, _| is_seated(key));
     }
@@ -365,6 +375,8 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
     };
     governance.constitution = governance.constitution.after_root_act(act);
     if governance.roster.sentinel.key != act.roster.sentinel.key {
+        // The new sentinel starts a new chain of REDs. It will not acknowledge the old sentinel's completed latches, so
+        // they are removed here.
         state.outbox = OutboxWatermark { begins_after: state.issued.latch, ..OutboxWatermark::default() };
         let is_terminal = |latch: &Latch| matches!(latch.state, LatchState::Terminal(_));
         state.latches.retain(|_, latch| !is_terminal(latch));
@@ -395,7 +407,7 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
     }
 }
 
-/// Begins a new history. All numbers go on after the recovery's last one.
+/// Begins a new history after a recovery. All counters continue after the recovery's `last_number`.
 fn history_begun(state: &mut Authority, recovery: &RecoveryV1) {
     let last = recovery.last_number;
     state.clock.tick = TickNumber(last);
@@ -412,7 +424,8 @@ fn history_begun(state: &mut Authority, recovery: &RecoveryV1) {
     let is_terminal = |latch: &Latch| matches!(latch.state, LatchState::Terminal(_));
     state.latches.retain(|_, latch| !is_terminal(latch));
     if recovery.last_seen.size > recovery.kept.size {
-        // A lost effect may have changed any resource. The next action starts from what is there.
+        // An effect in the lost leaves may have changed any resource. So forget all heads, and let the next action
+        // start from the head that the resource really has.
         let resources = state.resources.values_mut();
         resources.for_each(|resource| resource.head = None);
         repeats::leaves_lost(state);
@@ -584,8 +597,8 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
     }
 }
 
-/// Removes records that `decide` would refuse as expired, so that the state stays bounded. `decide`
-/// alone judges expiry.
+/// Removes records that `decide` would refuse as expired, so that the state stays bounded. This is only cleanup:
+/// `decide` checks expiry itself.
 fn drop_expired_records(state: &mut Authority) {
     let now = state.clock.state_time;
     for outcomes in state.idempotency.values_mut() {
@@ -604,6 +617,8 @@ fn drop_expired_records(state: &mut Authority) {
     }
 }
 
+/// Whether an intent can leave the state. A finished effect stays for `COMPENSATION_WINDOW_MS`, so that a stop can
+/// still roll it back. A claimed effect stays until its outcome is known.
 fn is_expired(state: &Authority, intent: &Intent, now: u64) -> bool {
     match &intent.stage {
         IntentStage::Frozen => now >= intent.intent.expires_at,

@@ -1,7 +1,8 @@
 //! The fence: the one place where a latch, a freeze or a newer epoch stops positive commands.
 //!
-//! A latch is a RED of the sentinel whose stop is not complete yet. A ground records what is frozen
-//! and why. It stays until persons reset it.
+//! A *latch* is a RED of the sentinel whose stop is not complete yet. A *ground* records what is frozen and why, and
+//! stays until persons reset it. An *act* is something that a command would permit. Its *reach* is the set of places
+//! and parties that it involves, and a stop covers the act if one of the stop's scopes meets that reach.
 //!
 //! The fence judges a command at its position in the journal, and not at the time when it was
 //! proposed. [`crate::scope`] says what a stop covers.
@@ -22,30 +23,33 @@ use crate::planted::Bug;
 use crate::scope::{Act, acts_of};
 
 impl Authority {
-    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep
-    /// back a job that its journal would still accept.
+    /// Returns the refusal if a stop covers the act now. This applies the rules of the latest feature level, whatever
+    /// the organism's level is. So a node can hold back a job even if its journal would still accept the result.
     pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
         check_stops(self, act, LATEST_LEVEL).err()
     }
 }
 
-/// Refuses a positive act in these cases: a latch or freeze covers it, issuance is frozen, an earlier effect on its
-/// resource must be undone, or its blocks or its autonomy epoch are not those in force.
+/// Refuses a positive act if a latch or freeze covers it, or if the epoch's flag `issuance_frozen` is set.
+///
+/// A step of an intent is also refused if an earlier effect on its resource must still be undone, if its block versions
+/// or its autonomy epoch are not those in force, or if the quorum awaits a new key.
 pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
     check_stops(state, act, governance.feature_level)?;
     let Act::Intent(Intent { intent, .. }) = act else {
         return Ok(());
     };
-    // This stops every subject.
-    let waits = intent.action.is_operational()
+    // An open rollback closes its resource for every subject, also for those that the stop does not name.
+    let waits_for_rollback = intent.action.is_operational()
         && state.has_open_rollback(&intent.payload.resource())
         && !Bug::BuiltOnWhatIsUndone.planted();
-    require(!waits, Refusal::Frozen, Bug::FreezeUnseen)?;
+    require(!waits_for_rollback, Refusal::Frozen, Bug::FreezeUnseen)?;
     ensure(governance.has_versions_of(intent), Refusal::StaleScope)?;
     let is_current = intent.autonomy_epoch == governance.epoch.autonomy_epoch;
     require(is_current, Refusal::EpochFenced, Bug::EpochUnfenced)?;
-    // Only the key ceremony shows that no surviving verifier still cosigns for the replaced ones.
+    // After the root has replaced a verifier, only a reset may proceed until the quorum has a new key. Only the key
+    // ceremony proves that no surviving verifier still cosigns together with the replaced ones.
     let awaits_key = governance.awaits_key && !matches!(intent.payload, ActionPayload::ResetFrozen(_));
     require(!awaits_key, Refusal::StaleRoster, Bug::DecidedBeforeNewKey)
 }
@@ -60,18 +64,21 @@ pub(crate) fn fence_command(state: &Authority, command: &Command) -> Result<(), 
     acts.try_for_each(|it| check_stops(state, it, level))
 }
 
-/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that
-/// covers it, and only if it names every ground.
+/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Every stop covers a change of the
+/// organism. The exception is a reset: it passes the freezes if `names_every_ground` accepts it, but it passes no
+/// latch.
 fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
     let intent = if let Act::Intent(live) = act { Some(&live.intent) } else { None };
     let changes_organism = matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
-    // Persons must be able to end a stop of everything.
+    // A stop of everything does not cover a person's approval (`Consent`). Otherwise persons could never end that stop.
     let is_consent = matches!(act, Act::Consent(..));
-    let counts = |it: &&RedScope| !is_consent || **it != RedScope::Everything;
+    let scope_applies = |it: &&RedScope| !is_consent || **it != RedScope::Everything;
     let reach = LazyCell::new(|| state.reach(act, level));
 
+    // While a latch is pending, the reach also includes the subjects that the act only lists, such as a check's
+    // runners.
     let latched = state.pending_latches().any(|latch| {
-        let scopes = latch.receipt.mandate.scopes.iter().filter(counts);
+        let scopes = latch.receipt.mandate.scopes.iter().filter(scope_applies);
         changes_organism || Reach::clone(&reach).while_pending().meets(scopes)
     });
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
@@ -80,24 +87,24 @@ fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusa
         !names_every_ground(grounds, reset)
     } else {
         let is_issuance_frozen = governance(state)?.epoch.issuance_frozen && !is_consent;
-        is_issuance_frozen || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(counts)))
+        is_issuance_frozen || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(scope_applies)))
     };
     require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)
 }
 
-/// Whether the reset names live grounds only, and also names every other ground that shares a scope
-/// with them.
+/// Whether all grounds that the reset names are in force, and no other ground shares a scope with them. `grounds` are
+/// the grounds in force.
 pub fn names_every_ground<'a>(grounds: impl Iterator<Item = &'a Ground> + Clone, reset: &ResetPayload) -> bool {
-    let named = |ground: &Ground| reset.grounds.contains(&ground.number);
-    let scopes = grounds.clone().filter(|it| named(it));
+    let is_named = |ground: &Ground| reset.grounds.contains(&ground.number);
+    let scopes = grounds.clone().filter(|it| is_named(it));
     let scopes: Vec<&RedScope> = scopes.flat_map(|it| &it.scopes).collect();
     let live: BTreeSet<GroundNumber> = grounds.clone().map(|it| it.number).collect();
     let all_live = reset.grounds.iter().all(|number| live.contains(number));
-    let shares = |scope: &RedScope| {
+    let overlaps_named_scopes = |scope: &RedScope| {
         *scope == RedScope::Everything || scopes.contains(&&RedScope::Everything) || scopes.contains(&scope)
     };
-    let mut others = grounds.filter(|it| !named(it));
-    let no_ground_remains = others.all(|it| !it.scopes.iter().any(shares));
+    let mut others = grounds.filter(|it| !is_named(it));
+    let no_ground_remains = others.all(|it| !it.scopes.iter().any(overlaps_named_scopes));
     // `check_payload` refuses a reset that names no ground.
     all_live && (no_ground_remains || Bug::ResetForgetsGrounds.planted())
 }
@@ -105,11 +112,11 @@ pub fn names_every_ground<'a>(grounds: impl Iterator<Item = &'a Ground> + Clone,
 /// Refuses a second positive step of one intent in the same entry. Each step needs an entry of its
 /// own, so that a RED can come before it.
 pub(crate) fn one_step_per_entry(state: &Authority, intent: &redlatch_types::IntentDigest) -> Result<(), Refusal> {
-    let first = !state.stepped.contains(intent);
-    require(first, Refusal::TooEarly, Bug::StepsShareAnEntry)
+    let is_first_step = !state.stepped.contains(intent);
+    require(is_first_step, Refusal::TooEarly, Bug::StepsShareAnEntry)
 }
 
-/// Refuses positive commands while the stop path is not proven.
+/// Refuses positive commands if the last test pulse, which proves that a stop would arrive, is too old.
 pub(crate) fn check_stop_path(state: &Authority) -> Result<(), Refusal> {
     let age = state.stop_path_age_ms(state.clock.state_time);
     let stale = age.is_some_and(|age| age > PROOF_TEST_AGE_MS_MAX);

@@ -4,8 +4,9 @@
 //!   Terms ─▶ kernel ─▶ constitution ─▶ activations ─▶ GenesisV1
 //! ```
 //!
-//! Development and production organisms differ in their terms and in their activations only. This
-//! module does not check the terms: the first command of a journal does.
+//! An *activation* is a receipt that puts a mode into force. Development and production organisms differ only in their
+//! terms and in their activations. This module does not check the terms: the journal does that when it gets the genesis
+//! as its first command.
 
 use std::collections::BTreeSet;
 
@@ -60,13 +61,13 @@ pub struct Terms {
     pub feature_level: u64,
     /// The checks that landings must pass.
     pub checks: Vec<CheckV1>,
-    /// Which refs are protected, for the repositories in which not all are.
+    /// The protected refs of each listed repository. In a repository without an entry, all refs are protected.
     pub protections: Vec<ProtectionV1>,
     /// The evidence rule, which the kernel then requires.
     pub evidence_rule: Option<EvidenceRuleV1>,
 }
 
-/// Builds a genesis under which an unlisted build only raises an alarm.
+/// Builds the genesis with the boot policy `Alarm`: an unapproved executable is not refused, and only raises an alarm.
 pub fn genesis(terms: Terms) -> GenesisV1 {
     genesis_with_boot_policy(terms, BootPolicy::Alarm)
 }
@@ -120,11 +121,13 @@ pub fn on_one_server(mut genesis: GenesisV1, allowances: &[Allowance]) -> Genesi
     genesis
 }
 
-/// Whether these persons could change the organism only with passkeys of a served console. The genesis then allows that.
+/// Whether too few persons have a local passkey to reach `approvals`, while some passkey is *served*: made for a
+/// console on a server, and not for `localhost`. The genesis then allows served passkeys to decide changes of the
+/// organism.
 pub fn needs_served_passkeys(keys: &[HumanKeyV1], approvals: u64) -> bool {
     let is_local = |key: &HumanKeyV1| key.relying_party_optional.as_ref().is_none_or(|it| it.as_str() == "localhost");
-    let local = BTreeSet::from_iter(keys.iter().filter(|it| is_local(it)).map(|it| &it.subject_id));
-    (local.len() as u64) < approvals && !keys.iter().all(is_local)
+    let persons_with_local_key = BTreeSet::from_iter(keys.iter().filter(|it| is_local(it)).map(|it| &it.subject_id));
+    (persons_with_local_key.len() as u64) < approvals && !keys.iter().all(is_local)
 }
 
 fn kernel(terms: &Terms, boot_policy: BootPolicy) -> SafetyKernelV1 {
@@ -153,7 +156,8 @@ fn kernel(terms: &Terms, boot_policy: BootPolicy) -> SafetyKernelV1 {
     }
 }
 
-/// The repositories in which persons approve changes from the beginning.
+/// Returns the repositories in which persons approve a change, rather than one exact commit. From `QUEUE_LEVEL` on,
+/// these are all scopes of the subjects with the role `gate`.
 fn gated_repositories(terms: &Terms) -> Vec<Name> {
     let gates =
         terms.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && terms.feature_level >= QUEUE_LEVEL);
@@ -198,7 +202,8 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
     }
 }
 
-/// HUMAN_GATED at epoch 1. A development organism continues with POLICY_AUTONOMOUS at epoch 2.
+/// Returns the activations of a genesis. The first is HUMAN_GATED at epoch 1. A development organism continues with
+/// POLICY_AUTONOMOUS at epoch 2.
 fn activations(
     terms: &Terms,
     kernel: &SafetyKernelV1,
@@ -226,7 +231,7 @@ fn activations(
     if terms.kind == OrganismKind::Production {
         return vec![first];
     }
-    let link = Digest::of(&(Mode::HumanGated, AutonomyEpoch(1)).to_canonical());
+    let first_mode_and_epoch = Digest::of(&(Mode::HumanGated, AutonomyEpoch(1)).to_canonical());
     let grants = grants_digest(terms.grants.iter());
-    vec![first, receipt(link, 2, Mode::PolicyAutonomous, grants)]
+    vec![first, receipt(first_mode_and_epoch, 2, Mode::PolicyAutonomous, grants)]
 }

@@ -1,4 +1,8 @@
-//! What gates report about their repositories, the landings that they can carry out, and the adoption of a head.
+//! The journal's rules about git gates: their reports, the landings that they can carry out, and the adoption of a
+//! head.
+//!
+//! A gate's *report* says whether the gate is a relay, and lists the refs that have moved without permission. Each
+//! report names the digest of the previous one. With an *adoption*, persons accept the new head of such a ref.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
@@ -32,8 +36,11 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decisi
     let report = signed.record();
     check_scope(governance, signed.scope())?;
     let gate = governance.subject_by_key(signed.key()).filter(|it| it.actor_kind == ActorKind::Gate);
-    let is_own = report.moved.iter().all(|it| it.resource.repository == report.repository);
-    ensure(is_own && gate.is_some_and(|it| it.scopes.contains(&report.repository)), Refusal::Unauthorized)?;
+    let refs_are_in_repository = report.moved.iter().all(|it| it.resource.repository == report.repository);
+    ensure(
+        refs_are_in_repository && gate.is_some_and(|it| it.scopes.contains(&report.repository)),
+        Refusal::Unauthorized,
+    )?;
     let is_small =
         report.moved.len() <= MOVED_REFS_MAX && report.moved.iter().all(|it| is_head(&it.old) && is_head(&it.new));
     ensure(is_small, Refusal::LimitExceeded)?;
@@ -51,7 +58,9 @@ fn is_head(id: &Bytes) -> bool {
     matches!(id.0.len(), 0 | 20 | 32)
 }
 
-/// Refuses a landing that moves a tag or a fence, and a plan that the gate cannot carry out.
+/// Refuses a landing that moves an existing tag, or that targets a *fence*, which is a relay's helper branch on its
+/// forge.
+/// Also refuses a rollback plan or a pull request that the repository's gate cannot handle. FREEZE calls this.
 pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Result<(), Refusal> {
     let Some(land) = proposal.payload.land() else {
         return ensure(
@@ -67,14 +76,14 @@ pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal
     ensure(!branch.reference.as_str().starts_with(FENCES), Refusal::UnlandableCandidate)?;
     require(!is_tag || land.old.0.is_empty(), Refusal::UnlandableCandidate, Bug::TagsMove)?;
     let is_relayed = state.is_relayed(&branch.repository);
-    let is_possible = match proposal.rollback {
+    let is_rollback_possible = match proposal.rollback {
         RollbackPlan::MoveRefBack => !is_tag && !is_relayed,
         RollbackPlan::Revert => !is_tag && is_relayed,
         RollbackPlan::FreezeRef => true,
     };
-    let fits =
+    let pull_request_fits =
         proposal.pull_request_optional.as_ref().is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
-    ensure(is_possible && fits, Refusal::NotSupported)
+    ensure(is_rollback_possible && pull_request_fits, Refusal::NotSupported)
 }
 
 /// Checks that an adoption begins at the journal's head, and that the gate is not moving the ref.

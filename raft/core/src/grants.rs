@@ -1,4 +1,4 @@
-//! Which actions a grant covers.
+//! Which actions a grant covers. FREEZE and the landing queue use this test to find out who decides an action.
 
 use redlatch_types::records::{ActionPayload, AutonomyGrantV1};
 
@@ -6,7 +6,8 @@ use crate::authority::Governance;
 use crate::planted::Bug;
 use crate::registry::Classification;
 
-/// Whether a grant covers the mode, and the tier, class, risk and resource of an action.
+/// Whether a grant is for the active mode, and covers the action's tier, class, risk and resource. This checks neither
+/// the grant's expiry nor its budget.
 pub(crate) fn covers(
     governance: &Governance,
     grant: &AutonomyGrantV1,

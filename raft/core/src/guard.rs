@@ -6,7 +6,7 @@ use redlatch_types::{Refusal, Scope};
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
 
-/// Events and reply of an accepted command. A repeat has no events.
+/// The events and the reply of an accepted command, or the refusal. A repeat of an earlier command has no events.
 pub(crate) type Decision = Result<(Vec<Event>, Accepted), Refusal>;
 
 /// Refuses a command unless `holds` is true. A test can plant `bug` to switch off this check.
@@ -19,12 +19,13 @@ pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
 }
 
-/// The governance in force.
+/// Returns the parties and rules in force. Refuses if the journal has no genesis yet.
 pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
     state.governance.as_ref().ok_or(Refusal::NoGenesis)
 }
 
-/// Refuses a record that was signed for another organism or another organism epoch.
+/// Refuses a record that was signed for another organism or another organism epoch. Here `Scope` is that pair, which
+/// every signature covers. It is unrelated to the scope of a stop or of a subject.
 pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
     let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
     ensure(is_current, Refusal::WrongOrganism)

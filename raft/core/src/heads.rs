@@ -1,9 +1,9 @@
 //! Which commits count as landed: the heads that protected refs have reached, unless a stop has undone them.
 //!
-//! Anyone can push to a free ref. So from [`SCOPE_LEVEL`] on the journal keeps no head for it. The decision to protect a
-//! ref accepts the commit that the ref has at that time.
+//! A *free* ref is one that is not protected, so anyone can push to it. From [`SCOPE_LEVEL`] on the journal keeps no
+//! head for it. The decision to protect a ref accepts the commit that the ref has at that time.
 //!
-//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
+//! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{GitRef, ResourceRef, RollbackOrderV1};
@@ -16,7 +16,7 @@ use crate::planted::Bug;
 const UNDONE_MAX: usize = 1_024;
 
 impl Governance {
-    /// Whether a head of this ref must not count.
+    /// Whether the ref is free, so that the journal keeps no head for it. Always `false` below `SCOPE_LEVEL`.
     pub(crate) fn is_free(&self, reference: &GitRef) -> bool {
         self.feature_level >= SCOPE_LEVEL && !self.constitution.protects(reference) && !Bug::FreeHeadIsBase.planted()
     }
@@ -32,7 +32,8 @@ impl Authority {
         self.resources.get(&reference.id())?.head.as_ref()
     }
 
-    /// A value that each landing on a resource changes: its head, or the version of a free ref.
+    /// Returns a value that changes with each landing on the resource. That is its head or, for a free ref, which has
+    /// no head, its version number.
     pub(crate) fn fingerprint_of(&self, id: &ResourceId) -> Option<Bytes> {
         let resource = self.resources.get(id)?;
         let governance = self.governance.as_ref()?;
@@ -43,6 +44,7 @@ impl Authority {
         }
     }
 
+    /// Whether, at this feature level, a rollback voids the releases that may contain the undone landing.
     pub(crate) fn voids_releases(&self) -> bool {
         self.feature_level() >= SCOPE_LEVEL && !Bug::UndoneIsReleased.planted()
     }
@@ -83,11 +85,12 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
     state.undone.push(undone);
     state.undone.drain(..state.undone.len().saturating_sub(UNDONE_MAX));
 
-    // The journal does not know which commits the landing has brought. Only the head before it is certainly none of them.
-    let open = state.mission_in_slot();
+    // The journal knows the landing's new head, but not which other commits the landing has added. Only the old head is
+    // certainly not among them. So the open candidate is void unless it was built from that old head.
+    let open_mission = state.mission_in_slot();
     for candidate in state.evidence.candidates.values_mut() {
         let commit = &candidate.manifest.commit;
-        let is_open = open == Some(candidate.mission) && !candidate.is_released();
+        let is_open = open_mission == Some(candidate.mission) && !candidate.is_released();
         let is_suspect = *commit == order.new || (is_open && *commit != order.old);
         candidate.is_undone |= candidate.manifest.terms.branch == *branch && is_suspect;
     }
@@ -97,7 +100,7 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
 pub(crate) fn landed(state: &mut Authority, id: &TransactionId) -> Option<()> {
     let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
     let land = state.intents.get(intent)?.intent.payload.land()?;
-    // A gate can report a landing after the order to undo it.
+    // A gate can report a landing's success after a stop has ordered its rollback. Then the commit stays undone.
     if state.rollbacks.values().all(|it| it.order.compensates != *id) {
         state.undone.retain(|(branch, commit)| *branch != land.resource || *commit != land.new);
     }

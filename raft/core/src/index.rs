@@ -1,6 +1,7 @@
 //! Keys of the archive index. They lead from a number or id to the journal's leaf about it.
 //!
-//! Apply writes the index beside the leaves, and the API reads it. `decide` never reads it.
+//! A node writes the index beside the leaves when it applies an entry, and its API reads the index. `decide` never
+//! reads it.
 
 use redlatch_types::event::{Authorized, Event, Origination};
 use redlatch_types::records::{
@@ -39,7 +40,7 @@ pub enum IndexKey {
     Latch(LatchNumber),
     /// The end of a latch.
     Terminal(LatchNumber),
-    /// The answer to a client's command.
+    /// The event that a client's command has caused, by the sender and the command's event id.
     Origin(SubjectId, EventId),
     /// The last `StateRoot`, a leaf with the digest of the state.
     StateRoot,
@@ -51,11 +52,12 @@ pub enum IndexKey {
     Rollback(TransactionId),
     /// An event of a mission, by its number in the mission.
     Mission(MissionNumber, u64),
-    /// The end of a mission, by its number among all ends.
+    /// The end of a mission. The number counts the missions in the order in which they have ended.
     MissionEnd(u64),
     /// The freeze of a landing, by the digest of its candidate. One commit can have many intents.
     Candidate(Digest, IntentDigest),
-    /// A person's decline that has not ended the intent, by the digest of their name.
+    /// A person's recorded decline, by the intent and the digest of the person's name. If the decline ends the intent,
+    /// that end is a separate leaf under `Ended`.
     Decline(IntentDigest, Digest),
 
     /// A result of a named check, by the digest of its candidate and of the receipt.
@@ -64,7 +66,7 @@ pub enum IndexKey {
     ReleaseGate(MissionNumber, Name),
     /// The last verdict of a reviewer on this mission's release.
     ReleaseReview(MissionNumber, SubjectId),
-    /// The last mark that an action was wrong.
+    /// The last statement of a person that this action was wrong.
     MarkedWrong(IntentDigest),
     /// A landing request.
     Requested(Digest),
@@ -223,7 +225,7 @@ fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
 }
 
 fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
-    let own = match act {
+    let key_of_kind = match act {
         EvidenceActV1::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
         EvidenceActV1::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
         EvidenceActV1::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
@@ -237,11 +239,11 @@ fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
             return vec![origin(by)];
         }
     };
-    vec![origin(by), own]
+    vec![origin(by), key_of_kind]
 }
 
 fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
-    let own = match event.change {
+    let key_of_kind = match event.change {
         QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
         QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),
         QueueChange::Built(..)
@@ -254,5 +256,5 @@ fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
         | QueueChange::TooLarge(..)
         | QueueChange::MovedToFront => None,
     };
-    event.ended_intents.iter().copied().map(IndexKey::Ended).chain(own).chain(by.map(origin)).collect()
+    event.ended_intents.iter().copied().map(IndexKey::Ended).chain(key_of_kind).chain(by.map(origin)).collect()
 }

@@ -1,4 +1,8 @@
-//! What the journal keeps about blocks: the last receipt of each, and whether it is still fresh.
+//! What the journal keeps about blocks: the last receipt of each block, and whether that receipt is still fresh.
+//!
+//! A *block receipt* lists the checks that a landing has passed for one block. It is *fresh* while the block has the
+//! same versions and the same files as in that landing. `evolve` calls this file after an amendment and after a
+//! landing.
 
 use redlatch_types::records::{BlockReceiptV1, ConstitutionV1};
 use redlatch_types::{IntentDigest, ResourceId};
@@ -8,7 +12,7 @@ use crate::authority::Authority;
 use crate::planted::Bug;
 
 impl Authority {
-    /// The receipts of a branch's blocks that hold for the present versions and files.
+    /// Returns the receipts of a branch's blocks that are valid for the blocks' present versions and files.
     pub fn fresh_block_receipts(&self, branch: ResourceId) -> impl Iterator<Item = &BlockReceiptV1> {
         let blocks = self.governance.iter().flat_map(|it| &it.constitution.blocks);
         blocks.filter(move |it| it.branch.id() == branch).filter_map(|block| {
@@ -19,7 +23,8 @@ impl Authority {
     }
 }
 
-/// Puts a constitution into force. Runners have signed the old blocks, so the checks of their repository run again.
+/// Puts the constitution `next` into force, and drops the check jobs of each repository whose block versions change.
+/// Those checks must run again, because a runner's result names the versions of the blocks.
 pub(crate) fn amended(state: &mut Authority, next: &ConstitutionV1) {
     if let Some(governance) = &mut state.governance {
         let old = std::mem::replace(&mut governance.constitution, next.clone());
@@ -30,8 +35,10 @@ pub(crate) fn amended(state: &mut Authority, next: &ConstitutionV1) {
     }
 }
 
-/// Keeps the receipts of a landing that took effect. Those of the other blocks hold for its commit too.
-/// The result only serves `?`: `None` is no failure.
+/// Stores the block receipts of a landing that has taken effect. A block that the landing did not touch keeps its
+/// receipt: if that receipt was valid for the old head, it is valid for the new head too.
+///
+/// The return type only allows early returns with `?`. `None` is not a failure.
 pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(intent)?.intent;
     let land = intent.payload.land()?;

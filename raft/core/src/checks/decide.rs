@@ -1,4 +1,10 @@
-//! Decides requests for checks and their results, and demands the results when a landing is frozen.
+//! The journal's decisions about named checks.
+//!
+//! `decide` calls `request` when a proposer asks for a check, and `report` when a runner submits its *receipt*, which
+//! is its signed result. FREEZE calls `check_landing`, which demands a passed result for each required check.
+//!
+//! A *job* is one check of one commit on one base. A *block scope* is what a runner signs about one block: its
+//! versions, and whether the commit touches it.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{
@@ -22,7 +28,8 @@ impl EnvelopeFields for CheckRequestV1 {
     }
 }
 
-/// Accepts a request. A job that waits or has passed answers it at once, and any other one starts again.
+/// Accepts a request for a check. If the same job already waits for a runner, or has a passed result that the caller
+/// can use, the request is accepted without an event. Otherwise the job starts, or starts again.
 pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
@@ -35,8 +42,8 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
     // Both ids are SHA-1, or both are SHA-256. A new ref has an empty old id.
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
-    let fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
-    ensure(are_ids && fits, Refusal::UnlandableCandidate)?;
+    let pull_request_fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
+    ensure(are_ids && pull_request_fits, Refusal::UnlandableCandidate)?;
     let job = job(governance, request, None)?;
     if let Some(stop) = state.check_stopped_by(land, caller) {
         return Err(stop);
@@ -44,17 +51,18 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     ensure(state.knows_base(land, request.base_optional.as_ref()), Refusal::StaleHead)?;
 
     let accepted = Accepted::CheckRequested(request.job_id());
-    let known = state.checks.get(&request.job_id());
-    if known.is_some_and(|it| state.open_check(it).is_some() || state.passed_check(it, caller).is_some()) {
+    let existing_job = state.checks.get(&request.job_id());
+    if existing_job.is_some_and(|it| state.open_check(it).is_some() || state.passed_check(it, caller).is_some()) {
         return Ok((Vec::new(), accepted));
     }
-    let own = state.checks.values().filter(|it| it.requester == *caller);
-    let open = own.filter(|it| state.open_check(it).is_some()).count();
-    ensure(open < CHECKS_OPEN_PER_SUBJECT_MAX, Refusal::LimitExceeded)?;
+    let jobs_of_caller = state.checks.values().filter(|it| it.requester == *caller);
+    let open_jobs = jobs_of_caller.filter(|it| state.open_check(it).is_some()).count();
+    ensure(open_jobs < CHECKS_OPEN_PER_SUBJECT_MAX, Refusal::LimitExceeded)?;
     Ok((vec![Event::CheckRequested(job, origination(command, caller))], accepted))
 }
 
-/// All that a runner needs for a request.
+/// Builds the job for a request, with everything that a runner needs. `requested_optional` is the landing request for
+/// which a git gate asks. It is `None` if a proposer asks directly.
 pub(crate) fn job(
     governance: &Governance,
     request: &CheckRequestV1,
@@ -70,18 +78,19 @@ pub(crate) fn job(
     }))
 }
 
-/// Records the first result of a job, whether it has passed or not.
+/// Records the first result of a job, whether the check has passed or not. A repeat of that receipt is accepted without
+/// an event, and a different receipt is refused.
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
     let governance = governance(state)?;
     let receipt = signed.record();
     let envelope = signed.envelope();
     check_scope(governance, signed.scope())?;
-    let scopes = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
+    let block_count = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
     let traffic = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_deref());
-    // The check's terms bound the traffic below.
+    // The traffic, which lists the contacted hosts, needs no size limit here: `terms.permits` limits it further down.
     let traffic_bytes = traffic.map_or(0, |it| it.to_canonical().len());
     let notes_bytes = if governance.feature_level >= TEAM_LEVEL { CHECK_NOTES_BYTES_MAX } else { 0 };
-    let added_bytes = scopes * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes;
+    let added_bytes = block_count * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes;
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let id = receipt.job_id().ok_or(Refusal::CandidateMismatch)?;
@@ -94,13 +103,14 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     ensure(checked.request_id == job.request_id, Refusal::AlreadySpent)?;
     let check = governance.requested_check(&job.request).ok_or(Refusal::StaleScope)?;
     ensure(governance.may_check(runner, check, &job.requester), Refusal::Unauthorized)?;
-    // A policy knows a receipt by its name alone.
+    // A policy clause identifies a receipt by its `gate_id` alone, so that name must belong to the check that has run.
     ensure(receipt.gate_id == check.name && receipt.command == check.command, Refusal::StaleScope)?;
     let blocks = || governance.constitution.ratified_blocks(&check.repository);
     let has_all_blocks =
-        blocks().count() == scopes && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
-    let has_tests = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
-    ensure(has_all_blocks && has_tests && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
+        blocks().count() == block_count && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
+    // Only a check with test paths may report on the old tests, which are the tests of the base.
+    let old_tests_fit = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
+    ensure(has_all_blocks && old_tests_fit && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
     let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
     Ok((vec![event], Accepted::CheckReported(id)))
 }
@@ -110,17 +120,22 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
 pub(crate) struct Checked {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
-    /// The notes about the checks, as an intent has them.
+    /// All notes about the checks, not only those about weakened tests. An intent stores a note as an `OldTestsV1`.
     pub(crate) weakened: Vec<(Name, OldTestsV1)>,
+    /// One receipt for each block that the landing touches.
     pub(crate) blocks: Vec<BlockReceiptV1>,
+    /// The block scopes that the runners have signed in the results collected so far.
     signed: Vec<BlockScopeV1>,
 }
 
-/// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The receipts of
-/// the ref's own checks say which blocks add theirs.
+/// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The checks of
+/// the ref are always required. Their receipts say which blocks the landing touches, and the checks of those blocks are
+/// required too.
 ///
-/// A change of the checks or of a runner voids the intent, so no later step looks again. A review can have an earlier
-/// head as its base.
+/// No later step repeats this test, because a change of the checks or of a runner voids the intent.
+///
+/// `may_be_review` says that the intent may be a *review*, which only collects persons' approvals of a change. The base
+/// of a review may be an earlier head of the branch.
 pub(crate) fn check_landing(
     state: &Authority,
     governance: &Governance,
@@ -137,16 +152,17 @@ pub(crate) fn check_landing(
     let constitution = &governance.constitution;
     let branch = &land.resource;
     let expected = (proposal.expected_boundary_version, proposal.expected_contract_version);
-    // Without blocks a later rule refuses other versions, as in earlier builds.
+    // If the constitution has no blocks, `decide::effects` refuses wrong versions later. Earlier builds refuse them
+    // there too, and all builds must give the same refusal.
     let is_current = constitution.blocks.is_empty() || expected == constitution.block_versions(&branch.repository);
     require(is_current, Refusal::StaleScope, Bug::StaleBlockLands)?;
     let required = || constitution.possible_checks_of(branch);
     ensure(waived.is_sorted_by(|a, b| a < b), Refusal::NotCanonical)?;
-    let are_required = waived.iter().all(|name| required().any(|it| it.name == *name));
-    ensure(are_required, Refusal::StaleScope)?;
+    let waives_only_required = waived.iter().all(|name| required().any(|it| it.name == *name));
+    ensure(waives_only_required, Refusal::StaleScope)?;
     let is_base_irrelevant = base.is_none() && required().next().is_none();
-    let is_known = is_base_irrelevant || state.knows_base(land, base);
-    require(is_known || may_be_review, Refusal::StaleHead, Bug::AnyBaseCounts)?;
+    let is_base_accepted = is_base_irrelevant || state.knows_base(land, base);
+    require(is_base_accepted || may_be_review, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
     let mut checked = Checked::default();
     checked.demand(state, caller, proposal, land, constitution.checks_of(branch))?;
@@ -160,7 +176,8 @@ pub(crate) fn check_landing(
 }
 
 impl Checked {
-    /// Takes the result of each check that is not waived. Returns the digests of their receipts.
+    /// Demands a passed result for each of `checks` that is not waived, and adds what the result says to `self`.
+    /// Returns the name of each such check with the digest of its receipt.
     fn demand<'a>(
         &mut self,
         state: &Authority,
@@ -180,7 +197,7 @@ impl Checked {
             if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
                 self.redefined.push(check.name.clone());
             }
-            // A result from below feature level 11 has no notes.
+            // A result from below feature level 11 has no notes, so the runner's statement about old tests is used.
             let old_form = passed.weakened.as_deref().filter(|_| passed.notes.is_empty()).cloned();
             let entries = passed.notes.iter().map(|it| it.entry(&proposal.evidence)).chain(old_form);
             self.weakened

@@ -6,7 +6,10 @@
 //!               └──── another try ◀─ failed┘
 //! ```
 //!
-//! The journal does not know which runner works on a job. The first result counts.
+//! A *job* is one check of one commit on one base. A proposer requests it directly, or a git gate requests it for an
+//! entry of the landing queue. The journal does not know which runner works on a job. The first result counts.
+//!
+//! This file has the queries about jobs, and the functions with which `evolve` stores requests and results.
 
 mod blocks;
 mod decide;
@@ -58,12 +61,16 @@ impl Authority {
         self.checks.get(&request.job_id())
     }
 
-    /// The definition of a job that needs a runner. `None` if the job has a result, or if no landing could use one.
+    /// Returns the check's definition if the job still needs a runner. `None` if the job has a result, or if no landing
+    /// could use a result.
     pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
         let governance = self.governance.as_ref()?;
         let request = &job.request;
-        // A later request can use a result about the agent's own commit. It would build another commit than this one.
-        // From `TEAM_LEVEL` on, that request must be open, or else a test that hangs would keep its runner.
+        // A job can outlive the landing request for which it was made, but only if it checks the agent's own commit. A
+        // later request can use that result. A commit that the git gate has built is of no use to a later request,
+        // which would build a different commit.
+        // From `TEAM_LEVEL` on, such a later request must already be open. Otherwise a test that hangs would keep its
+        // runner busy for nothing.
         let is_wanted = || {
             governance.feature_level < TEAM_LEVEL || self.queue.iter().any(|it| it.request.land.new == request.land.new)
         };
@@ -75,7 +82,7 @@ impl Authority {
         if is_open { governance.requested_check(request) } else { None }
     }
 
-    /// Whether a job is about the last build of an open landing request.
+    /// Whether the job checks the commit that the git gate has built last for an open landing request.
     fn is_queued(&self, job: &CheckJob) -> bool {
         let entry = job.queued.as_ref().and_then(|(_, it)| self.request(&it.request_id));
         entry.and_then(|it| it.landing()).is_some_and(|it| it == job.request.land)
@@ -86,20 +93,22 @@ impl Authority {
         let governance = self.governance.as_ref()?;
         let result = job.result.as_ref().filter(|it| it.has_passed)?;
         let runner = governance.subject_by_key(&result.receipt.key)?;
-        let counts = result.receipt.scope == governance.scope()
+        let is_usable = result.receipt.scope == governance.scope()
             && governance.may_check(runner, governance.requested_check(&job.request)?, proposer)
             && self.check_stopped_by(&job.request.land, &runner.subject_id).is_none();
-        counts.then_some(result)
+        is_usable.then_some(result)
     }
 
-    /// Why a proposer or a runner can have no check of this landing now: a RED or a freeze.
+    /// Returns the refusal if a RED or a freeze forbids `subject` to request or run a check of this landing.
     pub fn check_stopped_by(&self, land: &LandPayload, subject: &SubjectId) -> Option<Refusal> {
         fence(self, Act::Check(&land.resource.repository, subject)).err()
     }
 
-    /// Whether the journal agrees with the base of a landing. The old head of a branch is its base, and the gate compares
-    /// that with the repository. A new branch can name the head of a protected branch that needs at least the same
-    /// checks.
+    /// Whether the base of a landing agrees with the heads that the journal knows.
+    ///
+    /// Usually `base` is `None`, and the base is the branch's old head, which the git gate also compares with the
+    /// repository. A new branch has no old head. It may name the head of a protected branch as `base`, if that branch
+    /// needs at least the same checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
         let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
         let (Some(base), Some(governance)) = (base, &self.governance) else {
@@ -115,18 +124,19 @@ impl Authority {
     }
 }
 
-/// Stores a request. Forgets the subject's oldest job that needs no runner, if the subject has too many.
+/// Stores a request as a job without a result. If the requester has too many jobs, this forgets its oldest job that
+/// neither a runner nor the landing queue still needs.
 pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Origination) {
     let id = asked.request.job_id();
     let entry = asked.requested_optional.as_ref().and_then(|it| state.request(&it.request_id));
     let requester = entry.map_or(&origin.subject_id, |it| &it.agent).clone();
     store_first_outcome(state, origin, Accepted::CheckRequested(id));
     state.checks.remove(&id);
-    let own = || state.checks.iter().filter(|(_, it)| it.requester == requester);
-    let ended = own().filter(|(_, it)| state.open_check(it).is_none() && !state.is_queued(it));
+    let jobs_of_requester = || state.checks.iter().filter(|(_, it)| it.requester == requester);
+    let ended = jobs_of_requester().filter(|(_, it)| state.open_check(it).is_none() && !state.is_queued(it));
     let oldest = ended.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
     if let Some(oldest) = oldest
-        && own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX
+        && jobs_of_requester().count() >= CHECKS_KEPT_PER_SUBJECT_MAX
     {
         state.checks.remove(&oldest);
     }
@@ -142,17 +152,19 @@ pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Orig
     state.checks.insert(id, job);
 }
 
-/// The mission that the job's landing request names, or whose last run has made the commit.
+/// Returns the mission to which a job belongs. For a job of the landing queue, the landing request names the mission.
+/// Any other job belongs to the mission that holds the slot, if that mission's last run has made the commit.
 fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
     if let Some(requested) = &asked.requested_optional {
         return state.request(&requested.request_id)?.request.mission_id_optional.as_ref()?.number();
     }
     let number = state.mission_in_slot()?;
-    let made = state.mission(number)?.work.run.as_ref()?.landing()?;
-    (made == asked.request.land).then_some(number)
+    let landing_of_run = state.mission(number)?.work.run.as_ref()?.landing()?;
+    (landing_of_run == asked.request.land).then_some(number)
 }
 
-/// Stores a result, and adds its hosts to the privacy receipt of its mission.
+/// Stores a result. If the job belongs to a mission, this adds the hosts that the check has contacted to the mission's
+/// privacy receipt.
 pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
     let Some(id) = receipt.job_id() else { return };
     let Some(job) = state.checks.get(&id).cloned() else { return };

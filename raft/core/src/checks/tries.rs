@@ -1,4 +1,8 @@
-//! The tries of a check count for each tree. So neither a new request nor an amended commit gets more of them.
+//! Counts the tries of a check, whenever the journal stores a runner's result.
+//!
+//! Persons can allow a check a number of *tries*: runs on the same files. The journal counts them for each git tree,
+//! so neither a new request nor an amended commit message gets more tries. A pass after the allowed tries gets a note,
+//! and then persons decide the landing.
 
 use redlatch_types::limits::TRIED_TREES_MAX;
 use redlatch_types::records::{GateReceiptV1, LandingNote, NoteKind};
@@ -12,16 +16,19 @@ use crate::planted::Bug;
 /// How many failed tries a landing lists.
 const LISTED_MAX: usize = 8;
 
-/// Counts a result of a check that has this many tries, and adds to the result what the earlier tries mean for it.
-/// An outage is no try: its receipt names no tree.
-/// The result only serves `?`: `None` is no failure.
+/// Counts one result of a check for which persons allow `tries` tries. A passed `result` gets notes about the earlier
+/// tries, and a failed `result` is told whether a try is left. An outage is not a try: its receipt names no tree.
+///
+/// The return type only allows early returns with `?`. `None` is not a failure.
 pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, result: &mut CheckResult) -> Option<()> {
     let checked = receipt.check_optional.as_ref()?;
+    // The first of the `evidence_refs` is the digest of the tree.
     let key = Digest::of_parts(&[&checked.definition_digest.0, &receipt.evidence_refs.first()?.0]);
     let log = receipt.verdict_and_findings.log_digest;
     let mut tried = take(state, key);
     if result.has_passed {
-        repeat_warning(state, Digest::of_parts(&[&key.0, &checked.base_commit.0]), log, result);
+        let key_with_base = Digest::of_parts(&[&key.0, &checked.base_commit.0]);
+        repeat_warning(state, key_with_base, log, result);
         if tried.failures >= tries.into() {
             let text = format!("it has passed only in try {}, but persons allow {tries}", tried.failures + 1);
             result.notes.push(LandingNote::new(NoteKind::Retried, &text, None));
@@ -37,7 +44,8 @@ pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, r
     Some(())
 }
 
-/// Remembers the first pass that has weakened the tests, and names it in each later pass that says something else.
+/// Remembers the first pass that warns of weakened tests. If a later pass on the same tree and base has other warnings,
+/// or no warning, its `result` gets a note that points to the log of that first pass.
 fn repeat_warning(state: &mut Authority, key: Digest, log: Digest, result: &mut CheckResult) {
     let mut tried = take(state, key);
     let weakenings = result.notes.iter().filter(|it| it.kind == NoteKind::Weakened);
@@ -54,11 +62,11 @@ fn repeat_warning(state: &mut Authority, key: Digest, log: Digest, result: &mut 
     put_back(state, tried);
 }
 
-/// Removes the record of a tree from the state, or starts an empty one.
+/// Removes the record of a tree from the state and returns it. Returns an empty record if the state has none.
 fn take(state: &mut Authority, key: Digest) -> TriedTree {
-    let known = state.tried_trees.iter().position(|it| it.key == key).map(|it| state.tried_trees.remove(it));
-    let known = known.filter(|_| !Bug::TriesAreForgotten.planted());
-    known.unwrap_or(TriedTree { key, failures: 0, failed_logs: Vec::new(), warned: None })
+    let stored = state.tried_trees.iter().position(|it| it.key == key).map(|it| state.tried_trees.remove(it));
+    let stored = stored.filter(|_| !Bug::TriesAreForgotten.planted());
+    stored.unwrap_or(TriedTree { key, failures: 0, failed_logs: Vec::new(), warned: None })
 }
 
 /// Stores the record as the newest, unless it is empty. Drops the oldest one beyond the limit.

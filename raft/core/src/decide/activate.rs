@@ -8,6 +8,9 @@
 //! Nothing becomes active merely because time passes. A latch or freeze that comes first stops the
 //! activation. The stop then publishes a new epoch, and the activation is void for good. Every
 //! activation raises the autonomy epoch, so everything issued earlier is void.
+//!
+//! This file checks the command, and turns each kind of payload into the events that make the change. A *live* intent
+//! is one that the state still holds. A *review* is an intent that only collects persons' approvals of a landing.
 
 use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
@@ -44,6 +47,7 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     let accepted = Accepted::Activated(*id, live.intent.autonomy_epoch.next());
     match effect {
         EffectStage::Unclaimed => {}
+        // The change is in force already, so this command is a repeat.
         EffectStage::Done(_) => return Ok((Vec::new(), accepted)),
         EffectStage::Claimed(..)
         | EffectStage::Failed(..)
@@ -70,9 +74,11 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     Ok((events, accepted))
 }
 
-/// Whether a new key of the same four verifiers may end the open ballots. It may once no ballot is
-/// open, and at the latest ten minutes after its marker. A change of the verifiers waits for no
-/// ballot, because one of the old verifiers may be the reason for the change.
+/// Whether the activation may happen now, although it ends all open ballots.
+///
+/// Only a key rotation waits, which gives the same four verifiers a new key. It waits until no ballot is open, but at
+/// most ten minutes after its marker. A change of the verifiers waits for no ballot, because one of the old verifiers
+/// may be the reason for the change.
 fn ballots_may_end(
     state: &Authority,
     governance: &Governance,
@@ -85,13 +91,13 @@ fn ballots_may_end(
         return true;
     }
     let now = state.clock.state_time;
-    let open = |it: &Intent| {
+    let has_open_ballot = |it: &Intent| {
         it.stage == IntentStage::Frozen
             && it.intent.required_authority_variant == AuthorityVariant::AgentQuorum
             && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
             && now < it.intent.expires_at
     };
-    !state.unfinished_intents().any(|(_, it)| open(it))
+    !state.unfinished_intents().any(|(_, it)| has_open_ballot(it))
         || now >= marker.committed_at.saturating_add(KEY_ROTATION_WAIT_MS)
 }
 
@@ -104,6 +110,7 @@ fn activation_events(
     marker: &CommitMarkerV1,
 ) -> Result<Vec<Event>, Refusal> {
     let changes = changes(state, governance, live, transaction, marker)?;
+    // The receipt and the next epoch describe the state after the change, so apply the change to a copy.
     let mut after = state.without_actions();
     for change in &changes {
         evolve(&mut after, change);
@@ -136,15 +143,16 @@ fn activation_events(
     let mut events = vec![activated];
     events.extend(changes);
     let kept = queue::kept_reviews(state, &live.intent.payload, epoch.autonomy_epoch);
-    let (reviews, keeping): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
+    let (reviews, keep_events): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
     events.push(Event::EpochPublished(Box::new(epoch)));
     events.extend(voided(state, governance, marker, &reviews));
-    events.extend(keeping);
+    events.extend(keep_events);
     Ok(events)
 }
 
-/// Ends the intents that wait for a decision or for PREPARE, because their epoch is over. A stop
-/// has voided those of earlier epochs. The `kept` reviews stay.
+/// Returns the events that end the intents that wait for a decision or for PREPARE, because their epoch is over.
+/// Intents of earlier epochs need no event, because a stop has already voided them. The reviews in `kept` survive the
+/// change.
 fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1, kept: &[IntentDigest]) -> Vec<Event> {
     if governance.feature_level < ADMISSION_LEVEL {
         return Vec::new();
@@ -157,6 +165,7 @@ fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1, k
     waiting.map(|(digest, _)| Event::Voided(*digest, marker.transaction_id)).collect()
 }
 
+/// Builds the activation's receipt from the governance before and after the change.
 fn receipt(
     state: &Authority,
     before: &Governance,
@@ -167,7 +176,7 @@ fn receipt(
     grants: Digest,
 ) -> AutonomyActivationReceiptV1 {
     let intent = &live.intent;
-    let (gates, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {
+    let (gate_receipts, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {
         (mode.gate_receipts_digest, mode.rollback_plan_digest)
     } else {
         let evidence = Digest::of(&intent.evidence.to_canonical());
@@ -180,7 +189,7 @@ fn receipt(
         target_constitution_digest: after.constitution.digest(),
         activated_autonomy_epoch: before.epoch.autonomy_epoch.next(),
         activated_mode: mode,
-        gate_receipts_digest: gates,
+        gate_receipts_digest: gate_receipts,
         rollback_plan_digest: rollback,
         activates_at: state.clock.state_time,
         authority_decision_digest: transaction.transaction.authority_decision_digest,
@@ -192,7 +201,7 @@ fn receipt(
     }
 }
 
-/// The changes that the payload makes, one event per record.
+/// Returns the events that make the payload's change: one event for each changed record.
 fn changes(
     state: &Authority,
     governance: &Governance,
@@ -215,7 +224,8 @@ fn changes(
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {
-            // The rules come first, so that no reader knows a repository without them.
+            // An added repository can bring its first rules. Their event comes first, so that no reader of the journal
+            // sees the repository without its rules.
             let mut events = Vec::from_iter(live.intent.payload.bundled_constitution().cloned().map(amended));
             events.extend(subject_changes(governance, change, now));
             if let SubjectPayload::Admit(admit) = &**change {
@@ -253,6 +263,8 @@ fn changes(
     })
 }
 
+/// The events that give, demote or revoke grants. A promotion, a renewal and a restoration each give a new grant, which
+/// can replace an old one.
 fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &CommitMarkerV1, now: u64) -> Vec<Event> {
     let given = |replaced: Option<GrantId>, terms: AutonomyGrantV1| {
         let grant = AutonomyGrantV1 {
@@ -274,7 +286,7 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
         GrantPayload::Revoke(id) => vec![Event::GrantRevoked(*id)],
         GrantPayload::Renew(renewal) => {
             let stored = governance.grants.get(&renewal.grant_id).into_iter();
-            // The new grant takes over the count of the old one.
+            // The new grant inherits the old grant's count of committed actions, so its budget must include that count.
             let renewed = stored.map(|it| AutonomyGrantV1 {
                 budget: it.committed.saturating_add(renewal.budget),
                 daily_budget_optional: renewal.daily_budget_optional,
@@ -297,7 +309,8 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
     }
 }
 
-/// The grant after a demotion to `tier`. No restoration leads above this tier.
+/// Returns the grant after a demotion to `tier`. If a reset has lowered the grant before, a later restoration can raise
+/// it to `tier` at most.
 pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrantV1, tier: Tier, now: u64) -> AutonomyGrantV1 {
     let restorable = grant.restorable_tier_optional.map(|it| it.min(tier));
     AutonomyGrantV1 {
@@ -312,10 +325,11 @@ pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrantV1, tier: Ti
 /// The events that change a subject.
 pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, now: u64) -> Vec<Event> {
     let enrolled = |subject: &ClientIdentityV1| {
-        // Readers learn of a revocation only if the record still has its admission.
-        let known = governance.subjects.get(&subject.subject_id);
+        // A new record without an admission keeps the admission of the previous record. Readers learn of a later
+        // revocation only if the record still has its admission.
+        let previous = governance.subjects.get(&subject.subject_id);
         let admission = subject.admission_optional.as_ref();
-        let admission = admission.or_else(|| known?.admission_optional.as_ref());
+        let admission = admission.or_else(|| previous?.admission_optional.as_ref());
         Event::SubjectChanged(Box::new(ClientIdentityV1 {
             created_at: now,
             admission_optional: admission.cloned(),
@@ -365,7 +379,7 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
     let enrolled = |key: &HumanKeyV1| Event::HumanKeyChanged(Box::new(HumanKeyV1 { created_at: now, ..key.clone() }));
     match change {
         KeyPayload::Enrol(key) => vec![enrolled(key)],
-        // The replaced key decides nothing any more.
+        // The replaced key is marked as rotated and also as revoked, so that it decides nothing any more.
         KeyPayload::Rotate(old, key) => {
             retired_key(old, Some(now), Some(now)).into_iter().chain([enrolled(key)]).collect()
         }
@@ -373,8 +387,8 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
     }
 }
 
-/// Resets the named grounds. After a freeze, autonomy starts again at tier A0, so every grant in
-/// the scopes of these grounds falls to A0.
+/// The events of a reset, which ends the named grounds (stops). After a freeze, autonomy starts again at tier A0, so
+/// every grant in the scopes of these grounds falls to A0.
 fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayload) -> Vec<Event> {
     let mut events = vec![Event::GroundsReset(reset.grounds.clone())];
     for (id, stored) in &governance.grants {
@@ -390,7 +404,7 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
     events
 }
 
-/// Whether the reset lowers the grant to tier A0. `grounds` are those in force.
+/// Whether the reset lowers the grant to tier A0. `grounds` are all grounds that are in force.
 pub fn reset_lowers<'a>(
     grounds: impl Iterator<Item = &'a Ground>,
     reset: &ResetPayload,
@@ -402,7 +416,8 @@ pub fn reset_lowers<'a>(
         RedScope::Subject(subject) => grant.subject_id == *subject,
         RedScope::ActionClass(class) => grant.action_classes.contains(class),
         RedScope::Repository(name) => grant.reaches_into(name),
-        // The mandate for an intent also names its proposer as a scope. Missions have no grants.
+        // A stop of an intent also has the proposer as a scope, which the `Subject` arm handles. Missions have no
+        // grants.
         RedScope::Intent(_) | RedScope::Mission(_) => false,
     });
     is_in_scope && grant.max_tier > Tier::A0

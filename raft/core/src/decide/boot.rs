@@ -1,5 +1,5 @@
-//! Boots of verifiers. The journal remembers them, because a verifier's disk may be restored to an
-//! earlier state.
+//! Boots of verifiers. A verifier numbers its starts (*boots*), and reports each number to the journal. The journal
+//! remembers the last number, because a verifier's disk may be restored to an earlier state.
 //!
 //! A restored disk counts its boots from the earlier state again. So its next boot gets a number
 //! that the journal already knows, and the journal refuses the boot.
@@ -13,9 +13,9 @@ use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 use crate::registry::BOOT_LEVEL;
 
-/// Counts a boot if its number is above the last one of the same vote key. A verifier that replaces
-/// another one has its own key and starts anew. The journal accepts one boot for each verifier and
-/// tick, so that no verifier can fill it.
+/// Records a boot if its number (`generation`) is above the last number of the same vote key. A verifier that replaces
+/// another verifier has its own key, and so its own numbers. The journal accepts one boot for each verifier and
+/// tick, so that no verifier can fill the journal.
 pub(super) fn count(state: &Authority, claim: &Signed<BootClaimV1>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, claim.scope())?;
@@ -30,7 +30,8 @@ pub(super) fn count(state: &Authority, claim: &Signed<BootClaimV1>) -> Decision 
     }
     let accepted = Accepted::BootCounted(record.generation);
     if let Some(last) = state.boots.get(claim.key()) {
-        if (last.generation, last.boot) == (record.generation, record.boot) {
+        let is_repeat = (last.generation, last.boot) == (record.generation, record.boot);
+        if is_repeat {
             return Ok((Vec::new(), accepted));
         }
         let newer = record.generation > last.generation;

@@ -1,5 +1,10 @@
-//! Checks admissions, added repositories, renewals and restorations. Each part passes the checks that
-//! it would pass as an action of its own.
+//! Checks admissions, added repositories, and the renewal and restoration of grants. `payload.rs` is the main caller.
+//!
+//! Such an action can *bundle* several changes, so that persons approve them at once: a new subject with its passkeys
+//! and its first grant, for example. Each part must pass the checks that it would pass as an action of its own.
+//!
+//! An admission contains the newcomer's *public file* (`enrolment`), which states its role, name and keys. Persons
+//! compare the fingerprint of that file.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX};
@@ -13,32 +18,33 @@ use crate::authority::{Authority, Governance, Grant};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
-/// Refuses an admission that has ended, or whose public file names another party or other keys.
+/// Refuses an action with an admission that has expired or lasts too long, or whose public file is too large or names
+/// another party or other keys.
 pub(super) fn check_admissions(
     state: &Authority,
     governance: &Governance,
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     let now = state.clock.state_time;
-    let holds = |admission: Option<&AdmissionV1>, role: &str, name: &str, keys: &[PublicKey]| {
+    let admission_is_valid = |admission: Option<&AdmissionV1>, role: &str, name: &str, keys: &[PublicKey]| {
         admission.is_none_or(|it| {
             (1..=ADMISSION_TTL_MS_MAX).contains(&it.expires_at.saturating_sub(now))
                 && it.enrolment.0.len() <= ENROLMENT_BYTES_MAX
                 && (it.describes(role, name, keys) || Bug::FingerprintUnchecked.planted())
         })
     };
-    let node_holds = |it: &RosterNode, admission| {
-        holds(admission, "node", it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
+    let node_admission_is_valid = |it: &RosterNode, admission| {
+        admission_is_valid(admission, "node", it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
     };
     let is_sound = if let Some(it) = subject_of(governance, payload) {
         let role = if it.actor_kind == ActorKind::Human { "person" } else { it.actor_kind.word() };
-        holds(it.admission_optional.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
+        admission_is_valid(it.admission_optional.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
-            RosterPayload::Join(it) => node_holds(it, it.admission_optional.as_deref()),
+            RosterPayload::Join(it) => node_admission_is_valid(it, it.admission_optional.as_deref()),
             RosterPayload::Readmit(id, admission) => {
                 let node = governance.roster.node(*id);
-                node.is_some_and(|it| node_holds(it, Some(admission)))
+                node.is_some_and(|it| node_admission_is_valid(it, Some(admission)))
             }
             RosterPayload::Promote(_) | RosterPayload::Remove(_) | RosterPayload::Builds(_) => true,
         }
@@ -46,7 +52,7 @@ pub(super) fn check_admissions(
         let mut changed = seats.iter().filter(|it| !governance.roster.verifiers.contains(it));
         changed.all(|it| {
             let keys = [it.vote_key, it.witness_key];
-            holds(it.admission_optional.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
+            admission_is_valid(it.admission_optional.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
         })
     } else {
         true
@@ -54,7 +60,8 @@ pub(super) fn check_admissions(
     ensure(is_sound, Refusal::KernelFloor)
 }
 
-/// The record of a subject whose admission the action may set.
+/// Returns the subject's record as the action would set it, if the action can set the subject's key or admission.
+/// `None` for all other actions, also for a mere change of scopes.
 fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentityV1> {
     let ActionPayload::SubjectChange(change) = payload else {
         return None;
@@ -63,7 +70,8 @@ fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<Client
     record.filter(|_| !matches!(**change, SubjectPayload::Rescope(..)))
 }
 
-/// Whether the action gives an admitted subject another key. Persons have admitted its key, so only they replace it.
+/// Whether the action gives an admitted subject another key. Persons have admitted the old key, so only persons may
+/// decide to replace it.
 pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &ActionPayload) -> bool {
     let ActionPayload::SubjectChange(change) = payload else {
         return false;
@@ -74,7 +82,8 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
     governance.enrolled(&subject.subject_id).is_some_and(|it| it.admission_optional.is_some())
 }
 
-/// Whether the action sets the record of a subject that a check or the evidence rule lists. Its key makes evidence.
+/// Whether the action sets the record of a subject that a check or the evidence rule lists. Only persons may decide
+/// such an action, because the subject's key signs evidence.
 pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayload) -> bool {
     let mut checks = governance.constitution.all_checks();
     subject_of(governance, payload).is_some_and(|subject| {
@@ -83,7 +92,8 @@ pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayloa
     })
 }
 
-/// Whether every key and the grant are for the admitted subject, and the grant is a first one.
+/// Whether the bundled passkeys and the bundled grant all belong to the admitted subject, and the grant replaces no
+/// other grant. The number of passkeys is limited too.
 pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
     let id = &admit.subject.subject_id;
     let mut grants = admit.grant_optional.iter();
@@ -92,10 +102,11 @@ pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
         && grants.all(|it| it.grant.subject_id == *id && it.replaces_optional.is_none())
 }
 
-/// Whether the repository is new, its gate is one of this repository, and each subject can get it.
+/// Whether the repository can be added. It must be new, and it must be the only scope of its gate. Each listed subject
+/// must have room for the repository among its scopes.
 pub(super) fn repository_can_be_added(governance: &Governance, added: &RepositoryPayload) -> bool {
     let name = &added.repository.name;
-    let can_get_it = |id| {
+    let can_get_scope = |id| {
         let subject = governance.enrolled(id);
         subject.is_some_and(|it| it.scopes.len() < SCOPES_MAX && !it.scopes.contains(name))
     };
@@ -106,19 +117,20 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
         && added.gate.actor_kind == ActorKind::Gate
         && added.gate.scopes == [name.clone()]
         && added.subjects.windows(2).all(|it| it[0] < it[1])
-        && added.subjects.iter().all(can_get_it)
+        && added.subjects.iter().all(can_get_scope)
         && added.constitution_optional.iter().all(|next| only_adds_first_rules(governance, added, next))
 }
 
-/// Whether `next` adds the first rules of a git repository, and changes nothing else. Persons read only these rules.
+/// Whether the constitution `next` adds the first rules of a git repository, and changes nothing else. Any other change
+/// would go unseen, because the text that persons approve shows only these rules.
 fn only_adds_first_rules(governance: &Governance, added: &RepositoryPayload, next: &ConstitutionV1) -> bool {
     let name = &added.repository.name;
-    let mut rest = next.clone();
-    rest.protections.retain(|it| it.repository != *name);
-    rest.checks.retain(|it| it.repository != *name);
-    rest.change_approvals.retain(|it| it != name);
+    let mut without_new_rules = next.clone();
+    without_new_rules.protections.retain(|it| it.repository != *name);
+    without_new_rules.checks.retain(|it| it.repository != *name);
+    without_new_rules.change_approvals.retain(|it| it != name);
     let unchanged = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution.successor() };
-    rest == unchanged && rest != *next && added.repository.effector_address().is_none()
+    without_new_rules == unchanged && without_new_rules != *next && added.repository.effector_address().is_none()
 }
 
 /// The events that add a repository to the scopes of its subjects.
@@ -133,7 +145,7 @@ pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, n
     subjects.map(widened).collect()
 }
 
-/// Checks a renewal. Like a promotion it needs data and a way back.
+/// Checks the renewal of a grant. Like a promotion, it must name a dataset as its evidence, and a rollback plan.
 pub(super) fn check_renewal(
     state: &Authority,
     governance: &Governance,
@@ -159,9 +171,9 @@ pub(super) fn check_restoration(
     let grants = &restoration.grants;
     for it in grants {
         let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
-        let was_as_high =
+        let is_restorable_tier =
             grant.max_tier < it.tier && grant.restorable_tier_optional.is_some_and(|highest| it.tier <= highest);
-        require(was_as_high, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
+        require(is_restorable_tier, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
     }
     let is_valid = !grants.is_empty()
         && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
@@ -170,7 +182,8 @@ pub(super) fn check_restoration(
     ensure(is_valid, Refusal::KernelFloor)
 }
 
-/// The grant, if it belongs to the named subject, and that is not the proposer's person.
+/// Returns the grant `id`. Refuses unless the grant belongs to `subject`, and `subject` and the proposer belong to
+/// different persons.
 fn grant_of_another<'a>(
     governance: &'a Governance,
     proposer: &ClientIdentityV1,

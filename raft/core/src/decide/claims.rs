@@ -1,5 +1,8 @@
-//! Effects: the executor claims a committed effect before it makes the effect, and reports the
+//! CLAIM and OUTCOME: the executor claims a committed effect before it makes the effect, and reports the
 //! outcome afterwards.
+//!
+//! The claim is the last step that a stop can refuse. The effect is then *withheld*: it never happens. An effect that
+//! is not claimed before its deadline *lapses*.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{ClientIdentityV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind};
@@ -13,9 +16,9 @@ use crate::mission::check_money;
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// Claims the effect of a marker for its executor. A latch or freeze that came first withholds the
-/// effect. That is the only refusal that also writes an event: a withheld effect needs neither a
-/// claim nor a rollback later.
+/// Claims the effect of a marker for its executor. A latch or freeze that came first withholds the effect. That is the
+/// only refusal of a claim that also writes an event. The event records that the effect needs neither a claim nor a
+/// rollback later.
 pub(super) fn claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Outcome {
     match try_claim(state, claim) {
         Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
@@ -38,6 +41,7 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Result<(Vec<Ev
     }
     match effect {
         EffectStage::Unclaimed => {}
+        // A repeat of the first claim gets the same answer.
         EffectStage::Claimed(_, key) if *key == record.effect_key => {
             return Ok((Vec::new(), Accepted::EffectClaimed(marker.marker)));
         }
@@ -55,7 +59,7 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Result<(Vec<Ev
         let withheld = Event::EffectWithheld(record.transaction_id, marker.marker);
         return Err((refusal, vec![withheld]));
     }
-    // An effect from before the feature level of missions can be about money.
+    // FREEZE refuses effects on money only from the feature level of missions on. This intent may be older.
     governance(state).and_then(|it| check_money(it, &live.intent.payload)).map_err(without_events)?;
     check_stop_path(state).map_err(without_events)?;
     // Marker and claim need an entry each, so that a RED can come between them.
@@ -66,7 +70,8 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Result<(Vec<Ev
     ))
 }
 
-/// Whether a latch or freeze withholds this effect from its executor now.
+/// Whether a claim of the effect with this marker number would be withheld now. A replay of the journal uses this to
+/// verify an `EffectWithheld` leaf.
 pub(crate) fn is_withheld(state: &Authority, id: &TransactionId, number: MarkerNumber) -> bool {
     let Some(transaction) = state.transactions.get(id) else {
         return false;
@@ -80,8 +85,8 @@ pub(crate) fn is_withheld(state: &Authority, id: &TransactionId, number: MarkerN
         && live.is_some_and(|it| fence(state, Act::Intent(it)).is_err())
 }
 
-/// The intent and transaction of a claim that the intent's executor signed. A change inside the
-/// journal has no executor, so no party can claim it.
+/// Returns the intent and the transaction of a claim. Refuses the claim unless the intent's executor has signed it. A
+/// change inside the journal has no executor, so no party can claim it.
 fn transaction_of_claim<'a>(
     state: &'a Authority,
     claim: &Signed<EffectClaimV1>,
@@ -94,6 +99,7 @@ fn transaction_of_claim<'a>(
     )
 }
 
+/// Returns the transaction `id` with its intent. Refuses unless `signer` is the intent's executor.
 fn transaction_of_executor<'a>(
     state: &'a Authority,
     scope: &redlatch_types::Scope,
@@ -125,13 +131,14 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcomeV1>) -> De
     let TransactionStage::Committed(marker, effect) = &transaction.stage else {
         return Err(Refusal::WrongState);
     };
-    let same = marker.marker == record.marker;
-    require(same, Refusal::CandidateMismatch, Bug::OutcomeOfAnyMarker)?;
+    let is_same_marker = marker.marker == record.marker;
+    require(is_same_marker, Refusal::CandidateMismatch, Bug::OutcomeOfAnyMarker)?;
     let accepted = Accepted::EffectReported(record.outcome);
     match (effect, record.outcome) {
         (EffectStage::Claimed(claim, _), _) if *claim == record.claim_digest => {}
         // The executor may report later how an unknown outcome ended.
         (EffectStage::Unknown, OutcomeKind::Done | OutcomeKind::Failed) => {}
+        // A repeat of the recorded outcome writes no event.
         (EffectStage::Done(_), OutcomeKind::Done)
         | (EffectStage::Failed(_), OutcomeKind::Failed)
         | (EffectStage::Unknown, OutcomeKind::OutcomeUnknown) => {

@@ -1,4 +1,8 @@
 //! The class "one server": how an organism begins in it, and how the root leaves it.
+//!
+//! The kernel's *class* says whether all parties share one server or run on separate servers. *Growth* is the recovery
+//! that moves an organism from one server to separate servers, and the kernel's `grown_at` is the position of the first
+//! leaf after it. The checks of a genesis, of a change of the mode and of an act of the root call this file.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +18,8 @@ pub(super) fn allows_mode(kernel: &SafetyKernelV1, mode: Mode) -> bool {
     mode == Mode::HumanGated || kernel.allows(Allowance::AgentsAlone)
 }
 
-/// Whether the feature level knows the class of a genesis, and the class allows its modes.
+/// Whether the class of a genesis is valid. A genesis on one server needs a feature level that knows this class, must
+/// not claim a growth, and may activate only modes that its kernel allows.
 pub(super) fn genesis_holds(genesis: &GenesisV1) -> bool {
     let kernel = &genesis.kernel;
     !kernel.is_one_server()
@@ -23,7 +28,7 @@ pub(super) fn genesis_holds(genesis: &GenesisV1) -> bool {
             && genesis.activations.iter().all(|it| allows_mode(kernel, it.activated_mode)))
 }
 
-/// Whether an act keeps the class, or moves from one server to separate servers.
+/// Whether an act of the root either keeps the class, or is a valid growth from one server to separate servers.
 pub(super) fn act_holds(governance: &Governance, act: &RootActV1) -> bool {
     if governance.feature_level < ONE_SERVER_LEVEL {
         return !act.kernel.is_one_server();
@@ -31,29 +36,33 @@ pub(super) fn act_holds(governance: &Governance, act: &RootActV1) -> bool {
     let before = &governance.kernel;
     let grown_at = act.kernel.grown_at();
     let recovery = act.recovery_optional.as_ref();
-    // A backup from before the growth must not undo the growth.
-    let agrees = |earlier: &Envelope| {
+    // A recovery from a backup that is older than the growth must not undo the growth. The recovery lists the acts that
+    // the backup lacks. If one of them records a growth, this act must record the same growth.
+    let agrees_on_growth = |earlier: &Envelope| {
         let earlier_growth = earlier.open::<RootActV1>().ok().and_then(|it| it.record().kernel.grown_at());
         earlier_growth.is_none() || earlier_growth == grown_at
     };
-    if !recovery.is_none_or(|it| it.earlier_acts.iter().all(agrees)) {
+    if !recovery.is_none_or(|it| it.earlier_acts.iter().all(agrees_on_growth)) {
         return false;
     }
     if act.kernel.class() == before.class() {
         return grown_at == before.grown_at();
     }
+    // The class changes, so the act must be the growth.
     before.is_one_server()
         && recovery.is_some_and(|it| grown_at == Some(it.kept.size))
         && old_keys_fit_one_domain(&governance.roster, &act.roster)
 }
 
-/// The first server has seen all old keys. So they may stay only with parties that can share a server.
+/// Whether the parties that keep an old key could all share one server: a minority of the nodes, the verifiers of one
+/// failure domain, and either the sentinel or the actuator. This is required because the first server has seen all old
+/// keys.
 fn old_keys_fit_one_domain(before: &RosterV1, after: &RosterV1) -> bool {
     let old_keys = roster::keys_with_repeats(before);
-    let has_old = |keys: &[PublicKey]| keys.iter().any(|it| old_keys.contains(it));
-    let nodes = after.nodes.iter().filter(|it| has_old(&[it.log_key, it.cosigner_key, it.record_key]));
-    let verifiers = after.verifiers.iter().filter(|it| has_old(&[it.vote_key, it.witness_key]));
+    let has_old_key = |keys: &[PublicKey]| keys.iter().any(|it| old_keys.contains(it));
+    let nodes = after.nodes.iter().filter(|it| has_old_key(&[it.log_key, it.cosigner_key, it.record_key]));
+    let verifiers = after.verifiers.iter().filter(|it| has_old_key(&[it.vote_key, it.witness_key]));
     let domains: BTreeSet<_> = verifiers.map(|it| &it.failure_domain).collect();
-    let keeps_stop_path = has_old(&[after.sentinel.key]) && has_old(&[after.actuator.key]);
+    let keeps_stop_path = has_old_key(&[after.sentinel.key]) && has_old_key(&[after.actuator.key]);
     nodes.count() * 2 < after.voters().count() && domains.len() <= 1 && !keeps_stop_path
 }

@@ -51,28 +51,29 @@ impl<'a> OrganismAfter<'a> {
         }
     }
 
-    /// Whether some subject could still propose these actions, and enough other persons could
-    /// approve them. The proposer does not approve, with any of their clients.
+    /// Whether some subject could still propose the `RECOVERY_ACTIONS`, and enough other persons could
+    /// approve them. The person to whom the proposer belongs does not count as an approver.
     pub(super) fn can_be_governed(&self) -> bool {
         let governance = self.governance;
         let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
         let persons: BTreeSet<&SubjectId> =
             keys.filter(|key| self.can_approve(key)).map(|key| &key.subject_id).collect();
-        // A credential works for one relying party only (WebAuthn L3 §5.8.3). With another name no
-        // credential of the first relying party would work.
-        let keeps_first = self.constitution.webauthn_rp_id == governance.constitution.webauthn_rp_id;
+        // A passkey works for one relying party only (WebAuthn L3 §5.8.3). If the constitution renamed its
+        // first relying party, `webauthn_rp_id`, all passkeys of that party would stop working.
+        let keeps_relying_party = self.constitution.webauthn_rp_id == governance.constitution.webauthn_rp_id;
         let required = self.constitution.human_approvals_required.max(1);
-        // From this level on the journal decides with the approvals that it has recorded.
+        // From this level on, only recorded approvals count, and the journal records a limited number for each intent.
         let can_be_recorded = self.feature_level < APPROVAL_LEVEL || required <= APPROVALS_PER_INTENT_MAX as u64;
         let has_enough_approvers = |proposer: &ClientIdentityV1| {
             let approvers = persons.iter().filter(|it| **it != proposer.person());
             approvers.count() as u64 >= required
         };
-        keeps_first
+        keeps_relying_party
             && can_be_recorded
             && governance.subjects.values().any(|it| self.can_propose(it) && has_enough_approvers(it))
     }
 
+    /// Whether this passkey could approve all `RECOVERY_ACTIONS` after the change.
     fn can_approve(&self, key: &HumanKeyV1) -> bool {
         key.revoked_at_optional.is_none()
             && self.kernel.human_attestation_classes.contains(&key.attestation_class)

@@ -1,5 +1,8 @@
-//! Checks for each effect that an action has. All of them must pass when the intent is frozen, and
-//! again at every later step.
+//! One check for each kind of effect that an action can have.
+//!
+//! Here an `Effect` is a category of what an action does, such as writing source files or starting a process. FREEZE
+//! lists the action's categories in the intent. The checks of all of them must pass when the intent is frozen, and
+//! again at PREPARE, at COMMIT and at an activation.
 
 use redlatch_types::Refusal;
 use redlatch_types::records::{ActorKind, Effect, SovereignActionIntentV1};
@@ -44,7 +47,7 @@ fn check_one(
     }
 }
 
-/// Checks that the caller is enrolled for the resource's realm. An empty list allows none.
+/// Checks that the caller is enrolled for the resource's realm. A caller without scopes may act in no realm.
 fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let caller = governance.enrolled(&intent.caller_subject_id).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
@@ -59,6 +62,7 @@ fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());
     let head_fits = match (head, intent.payload.swap()) {
+        // A review only collects approvals of a change, and stays valid when the branch moves.
         (Some(head), Some((old, _))) => head == old || intent.is_review(),
         _ => true,
     };

@@ -1,5 +1,8 @@
-//! Freeze: builds the intent from the proposal, the caller's key and the state. From then on the
-//! intent's bytes cannot change, and parties can decide about it.
+//! FREEZE: builds the intent from the proposal, the caller's key and the state. From then on the intent's bytes cannot
+//! change, and parties can decide about it.
+//!
+//! A *proposal* is what a client asks for. The client sends it directly, or the landing queue derives it from a landing
+//! request. FREEZE also fixes the intent's *variant*, which says who decides: the quorum, a policy or persons.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
@@ -26,18 +29,20 @@ use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
 use crate::{declined, evidence_rules, owners, repeats};
 
-/// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
-/// no subject could propose the reset that ends a freeze.
+/// Freezes the intent for a client's proposal. A stop does not prevent this, because a frozen intent permits nothing.
+/// Otherwise no subject could propose the reset that ends the stop.
 pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
     let origin = origination(command, &subject.subject_id);
-    record(state, compose(state, subject, (&command.payload, origin.event_id), None)?, origin)
+    let intent = compose(state, subject, (&command.payload, origin.event_id), None)?;
+    record(state, intent, origin)
 }
 
-/// The intent for a subject's own proposal, or for the one that the journal has made of the subject's landing request.
+/// Checks a proposal of `subject`, and builds its intent. `entry` is the landing request from which the journal has
+/// derived the proposal. It is `None` if the subject has sent the proposal itself.
 pub(super) fn compose(
     state: &Authority,
     subject: &ClientIdentityV1,
@@ -55,6 +60,7 @@ pub(super) fn compose(
         &governance.constitution.policy_clauses,
     )?;
     check_money(governance, &proposal.payload)?;
+    // No grant applies to a forge account that the constitution maps to no subject, so persons decide.
     let classified = if entry.is_some_and(|it| it.request.is_of_unmapped_account()) {
         Classification { variant: AuthorityVariant::Human, ..classified }
     } else {
@@ -62,11 +68,13 @@ pub(super) fn compose(
     };
     crate::gates::check_landing(state, governance, proposal)?;
     let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
+    // Despite its name, `weakened` collects all notes of the intent: about size, owners and repeated calls too.
     let size_note = entry.and_then(|it| state.size_note(it));
     checked.weakened.extend(size_note.map(|(limit, note)| (limit, note.entry(&proposal.evidence))));
     checked.weakened.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let repeat = repeats::check_proposal(state, proposal)?;
+    // Each of these findings hands the decision to persons, even if the proposer has a grant.
     let needs_persons = !checked.redefined.is_empty()
         || checked.weakened.iter().any(|(_, it)| it.are_weakened())
         || !proposal.waived_checks.is_empty()
@@ -76,6 +84,7 @@ pub(super) fn compose(
         || entry.is_some_and(|it| it.review.is_some());
     let classified =
         if needs_persons { Classification { variant: AuthorityVariant::Human, ..classified } } else { classified };
+    // The note about an earlier run of the same call is only added if persons decide.
     checked.weakened.extend(repeat.filter(|_| classified.variant == AuthorityVariant::Human).map(|it| it.note));
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
@@ -109,7 +118,9 @@ pub(super) fn record(state: &Authority, intent: SovereignActionIntentV1, origin:
     Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), origin)], Accepted::Frozen(digest)))
 }
 
-/// The part of a request's next intent in the approval of its change, if persons decide.
+/// Returns the role that a request's next intent has if persons approve the change and not one commit. If the request
+/// has no review yet, the intent is the *review*, which collects the approvals. Otherwise the intent uses the approvals
+/// of that review. `None` if the git gate has built no commit.
 fn change_approval(entry: &Entry) -> Option<ChangeApprovalV1> {
     let BuildResult::Commit(_, _, change) = entry.built.as_ref()?.build.result else {
         return None;
@@ -120,8 +131,14 @@ fn change_approval(entry: &Entry) -> Option<ChangeApprovalV1> {
     })
 }
 
-/// Says who decides. Persons decide a call, a release in FULL_AUTONOMY, or a landing for which the proposer asks them,
-/// only where no grant reaches it. So no proposer picks its judge.
+/// Returns `classified` with the variant that decides this proposal.
+///
+/// Without a named grant, persons decide an effect that the constitution reserves for them, and any change of the
+/// organism. They also decide a guarded call, a release in FULL_AUTONOMY, and a landing whose proposer asks for them.
+/// But these three are refused if the proposer has a usable grant for the action. Otherwise a proposer could choose the
+/// judge that suits it.
+///
+/// A proposal that names a grant is refused if only persons may decide its action.
 fn with_authority(
     state: &Authority,
     governance: &Governance,
@@ -136,8 +153,8 @@ fn with_authority(
         && classified.variant != AuthorityVariant::Human
         && state.open_candidate().is_some();
     let for_persons = Classification { variant: AuthorityVariant::Human, ..classified };
-    let unless_reached = || {
-        let is_reached = governance.grants.values().any(|stored| {
+    let persons_unless_granted = || {
+        let has_usable_grant = governance.grants.values().any(|stored| {
             let grant = &stored.grant;
             let mut users = grant.delegate_subject_ids.iter().chain([&grant.subject_id]);
             users.any(|it| *it == caller.subject_id)
@@ -145,11 +162,11 @@ fn with_authority(
                 && now < grant.expires_at
                 && stored.left(now) > 0
         });
-        require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge).map(|()| for_persons.clone())
+        require(!has_usable_grant, Refusal::WrongVariant, Bug::AgentPicksItsJudge).map(|()| for_persons.clone())
     };
     match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
         (None, None) if is_reserved => Ok(for_persons),
-        (None, None) if payload.call().is_some() || is_autonomous_release => unless_reached(),
+        (None, None) if payload.call().is_some() || is_autonomous_release => persons_unless_granted(),
         (None, None) => Ok(classified.without_grant(payload.class())),
         (None, Some(_))
             if !is_reserved
@@ -160,13 +177,13 @@ fn with_authority(
         {
             Ok(classified)
         }
-        (Some(true), None) if payload.land().is_some() => unless_reached(),
+        (Some(true), None) if payload.land().is_some() => persons_unless_granted(),
         _ => Err(Refusal::WrongVariant),
     }
 }
 
-/// The grant that covers the proposal. Persons can decide without a grant. A grant that the
-/// proposal names is always checked.
+/// Returns the grant that the proposal names, after checking that the caller may use it for this action. Returns `None`
+/// if the proposal names no grant, which is allowed only if persons decide.
 fn applicable_grant<'a>(
     governance: &'a Governance,
     caller: &ClientIdentityV1,
@@ -174,9 +191,9 @@ fn applicable_grant<'a>(
     classified: &Classification,
 ) -> Result<Option<&'a AutonomyGrantV1>, Refusal> {
     let Some(id) = &proposal.applicable_grant_id else {
-        let human =
+        let needs_no_grant =
             classified.variant == AuthorityVariant::Human && proposal.delegation_grant_digest_optional.is_none();
-        return if human { Ok(None) } else { Err(Refusal::Unauthorized) };
+        return if needs_no_grant { Ok(None) } else { Err(Refusal::Unauthorized) };
     };
     let grant = &governance.grants.get(id).ok_or(Refusal::Unauthorized)?.grant;
     // A subject that uses another subject's grant must be named in the grant, and the
@@ -193,8 +210,8 @@ fn applicable_grant<'a>(
 /// the proposer. A change inside the journal has no executor. A promotion names its target.
 fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &ProposalV1) -> Result<(), Refusal> {
     let target = proposal.promotion_target_subject_id_optional.as_ref();
-    // `check_payload` also refuses a promotion that the promoted person proposes with another
-    // client.
+    // No person may propose their own promotion. `check_payload` also refuses the promotion of another client of the
+    // proposer's person.
     if target == Some(caller.person()) {
         return Err(Refusal::SelfAuthorization);
     }
@@ -287,7 +304,8 @@ impl<'a> IntentParts<'a> {
         }
     }
 
-    /// The intent, without its request and the results of checks, declines and measurements.
+    /// Builds the intent. The fields for the landing request, the results of checks, earlier declines and measurements
+    /// stay empty, and `compose` fills them in.
     #[rustfmt::skip]
     fn build(&self) -> SovereignActionIntentV1 {
         let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
@@ -395,7 +413,7 @@ fn digest_of(value: &impl Canonical) -> Digest {
     Digest::of(&value.to_canonical())
 }
 
-/// Distinguishes equal proposals of one caller.
+/// Returns the intent's nonce, which gives equal proposals of one caller different intents.
 fn nonce(state: &Authority, caller: &ClientIdentityV1, event_id: EventId) -> Digest {
     Digest::of_parts(&[
         b"redlatch/v1/intent-nonce\0",

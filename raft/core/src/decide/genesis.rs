@@ -1,5 +1,7 @@
-//! The genesis and the keys of the quorum. The genesis is the first command of a journal. It names
-//! all parties and the rules at the start.
+//! Decides two commands: the genesis, and the activation of the quorum's key.
+//!
+//! The genesis is the first command of a journal. It names all parties and the rules at the start. The quorum's key is
+//! the result of a key ceremony, which the verifiers hold after the genesis and after each change of their set.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +45,8 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
     Ok((vec![event], Accepted::Bootstrapped))
 }
 
-/// Whether the genesis is consistent and keeps the kernel's floors. The numbers of subjects, grants
-/// and keys are not checked: a command is too small to hold more of them than the state allows.
+/// Whether the genesis is consistent and keeps the kernel's *floors*, its minimum requirements. It does not count the
+/// subjects, grants and keys: a command is too small to hold more of them than the state allows.
 fn is_sound(genesis: &GenesisV1) -> bool {
     let rules = [
         terms::floors_hold(&genesis.kernel, genesis.kind),
@@ -97,7 +99,8 @@ fn subjects_are_sound(genesis: &GenesisV1) -> bool {
     });
     let grants_name_subjects =
         genesis.grants.iter().all(|g| genesis.subjects.iter().any(|s| s.subject_id == g.subject_id));
-    // Grants start under the genesis' own constitution and in its first epoch.
+    // Grants start under the genesis' own constitution, and in the epoch with which the organism begins. That is the
+    // epoch of the genesis' last activation.
     let first_epoch = genesis.activations.last().map(|a| a.activated_autonomy_epoch);
     let grants_begin_here = genesis.grants.iter().all(|g| {
         g.constitution_epoch == genesis.constitution.constitution_epoch
@@ -120,12 +123,12 @@ fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
     // One authenticator must not count as two persons.
     let keys: BTreeSet<_> = genesis.human_keys.iter().map(|k| &k.public_key).collect();
     let each_sound = genesis.human_keys.iter().all(|key| {
-        let person = genesis.subjects.iter().any(|s| {
+        let belongs_to_person = genesis.subjects.iter().any(|s| {
             s.subject_id == key.subject_id
                 && s.actor_kind == ActorKind::Human
                 && can_hold_keys(s, genesis.feature_level)
         });
-        person
+        belongs_to_person
             && key.revoked_at_optional.is_none()
             && key.rotated_at_optional.is_none()
             && key_is_well_formed(key, genesis.feature_level)
@@ -143,9 +146,9 @@ fn constitution_is_sound(genesis: &GenesisV1) -> bool {
         && constitution.effective_at <= genesis.created_at
 }
 
-/// Checks the chain of activations. The first one is HUMAN_GATED at epoch 1. Only a development
-/// genesis may have a second activation, and grants. In production, autonomy always starts with a
-/// decision.
+/// Checks the genesis' *activations*: receipts that each put a mode into force and follow the previous receipt. The
+/// first activation is HUMAN_GATED at epoch 1. Only a development genesis may have a second activation, and grants. In
+/// production, autonomy always starts with a decision.
 fn activations_chain(genesis: &GenesisV1) -> bool {
     let activations_max = match genesis.kind {
         OrganismKind::Production => 1,
@@ -153,11 +156,11 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
     };
     let constitution = &genesis.constitution;
     let grants_allowed = genesis.kind == OrganismKind::Development || genesis.grants.is_empty();
-    let mut previous = Digest::ZERO;
+    let mut previous_mode_and_epoch = Digest::ZERO;
     let mut epoch = AutonomyEpoch(0);
     let mut constitution_before = (ConstitutionEpoch(0), Digest::ZERO);
     for receipt in &genesis.activations {
-        let follows = receipt.previous_mode_epoch_digest == previous
+        let follows = receipt.previous_mode_epoch_digest == previous_mode_and_epoch
             && receipt.previous_autonomy_epoch == epoch
             && receipt.activated_autonomy_epoch == epoch.next()
             && receipt.target_constitution_digest == genesis.constitution.digest()
@@ -170,7 +173,8 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
         if !follows {
             return false;
         }
-        previous = Digest::of(&(receipt.activated_mode, receipt.activated_autonomy_epoch).to_canonical());
+        previous_mode_and_epoch =
+            Digest::of(&(receipt.activated_mode, receipt.activated_autonomy_epoch).to_canonical());
         epoch = receipt.activated_autonomy_epoch;
         constitution_before = (constitution.constitution_epoch, constitution.digest());
     }
@@ -180,9 +184,9 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
     grants_allowed && first_is_human && last_names_grants && genesis.activations.len() <= activations_max
 }
 
-/// Activates a key of the quorum. All four verifiers of the roster must confirm the same
-/// transcript. So no verifier is left with a share of another key. While a key is in force, no
-/// other key is accepted. A change of the verifiers voids the key first.
+/// Activates a key of the quorum. All four verifiers of the roster must confirm the same transcript of the key
+/// ceremony. So no verifier is left with a share of another key. While a key is in force, no other key is accepted. A
+/// change of the verifiers voids the key first.
 pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<KeyConfirmationV1>]) -> Decision {
     let governance = governance(state)?;
     let first = confirmations.first().ok_or(Refusal::InsufficientQuorum)?;
@@ -209,13 +213,13 @@ pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<Key
         check_scope(governance, confirmation.scope())?;
         let verifier = governance.roster.verifier_by_vote_key(confirmation.key()).ok_or(Refusal::Unauthorized)?;
         let record = confirmation.record();
-        let same = record.verifier_id == verifier.verifier_id
+        let confirms_same_key = record.verifier_id == verifier.verifier_id
             && record.quorum_key_epoch == confirmed_key.quorum_key_epoch
             && record.roster_epoch == confirmed_key.roster_epoch
             && record.transcript_digest == confirmed_key.transcript_digest
             && record.group_key == confirmed_key.group_key
             && record.public_key_package_digest == confirmed_key.public_key_package_digest;
-        if !same || !confirmed.insert(verifier.verifier_id.clone()) {
+        if !confirms_same_key || !confirmed.insert(verifier.verifier_id.clone()) {
             return Err(Refusal::InsufficientQuorum);
         }
     }

@@ -1,11 +1,11 @@
-//! The steps of a node's joining. Persons decide them at once, and the leader makes each one when
-//! the nodes are ready for it.
+//! The steps by which a new node joins the roster. Persons approve all steps in one decision. The leader then submits
+//! each step as an `AdvanceRoster` command, when the nodes are ready for it.
 //!
 //! ```text
 //!   Join, activated ─▶ learner ─AdvanceRoster─▶ voter ─AdvanceRoster─▶ the replaced node has left
 //! ```
 //!
-//! Each step changes one node, so majorities overlap. A step voids no intent.
+//! Each step changes one node, so the majorities before and after the step overlap. A step voids no intent.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{RosterPayload, RosterV1, Seat};
@@ -18,7 +18,7 @@ use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// Puts `next` into force, if it is the roster after a decided step.
+/// Puts the roster `next` into force, if it results from the next step of a join that persons have approved.
 pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
     let governance = governance(state)?;
     let accepted = Accepted::RosterAdvanced(next.roster_epoch);

@@ -1,8 +1,12 @@
-//! Commands that earlier builds cannot read.
+//! Refuses commands that earlier builds cannot read, until the organism has reached the feature level that they need.
+//! `decide` calls `check` before anything else.
 //!
-//! While nodes of several builds run together, all of them must write the same leaves. An earlier
-//! build refuses these commands before it decides them, and writes no audit line. So below the
-//! feature level of their fields this build must not write one either.
+//! While nodes of several builds run together, all of them must write the same leaves. An earlier build refuses these
+//! commands before it decides them, and so writes no *audit line*, the leaf that records a refusal. Below the needed
+//! feature level, this build must not write that leaf either.
+//!
+//! A function `is_of_x_level` says whether its argument uses something that the feature level `X_LEVEL` has introduced.
+//! A *later* field or record is one that was added after the first version of the record that contains it.
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
@@ -52,8 +56,8 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     }
 }
 
-/// The first feature level whose builds know the kind of command and all fields in it. `None` if
-/// this module does not check the command.
+/// The first feature level whose builds know the kind of command and its fields, apart from the fields that `check`
+/// tests itself. `None` if this function demands no level for the command.
 fn first_level(command: &Command) -> Option<u64> {
     match command {
         Command::Mission(it) if is_of_usage_level(&it.payload.act) => Some(USAGE_LEVEL),
@@ -119,7 +123,8 @@ fn first_level(command: &Command) -> Option<u64> {
     }
 }
 
-/// Whether a command of an earlier kind has a field about named checks, or about what a mission delivers.
+/// Whether a kind of command that is older than `CHECK_LEVEL` uses a field of that level. These fields are about named
+/// checks, and about what a mission delivers.
 fn is_of_check_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let proposal = &freeze.payload;
@@ -136,8 +141,9 @@ fn is_of_check_level(command: &Command) -> bool {
             if it.receipts.iter().any(|receipt| receipt.record().check_optional.is_some()))
 }
 
-/// Whether a command of an earlier kind has the terms of a check, the contents of a landing, approvals of changes, or a
-/// result about old tests or hosts.
+/// Whether a kind of command that is older than `SCOPE_LEVEL` uses a field of that level: the terms of a check, the
+/// contents of a landing, the first rules of an added repository, rules for the queue, or a result about old tests,
+/// hosts or a metric.
 fn is_of_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
         return has_later_result(command);
@@ -178,6 +184,7 @@ fn is_of_build_level(command: &Command) -> bool {
     }
 }
 
+/// Whether a command gives the roster a list of the builds of services, such as gates and runners.
 fn lists_services(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command
         && let ActionPayload::RosterChange(change) = &freeze.payload.payload
@@ -187,6 +194,7 @@ fn lists_services(command: &Command) -> bool {
     matches!(command, Command::RootAct(act) if !act.record().roster.builds.services.is_empty())
 }
 
+/// Whether an evidence rule has terms for a release that need `RELEASE_BUILD_LEVEL`.
 fn has_later_release(rule: Option<&EvidenceRuleV1>) -> bool {
     rule.into_iter().flat_map(|it| &it.releases).any(|it| it.is_of_build_level())
 }
@@ -213,7 +221,8 @@ fn has_check_terms(check: &CheckV1) -> bool {
     !check.terms.is_empty()
 }
 
-/// Whether a command of an earlier kind lists served paths, or names a brain as a subject or as its sender.
+/// Whether a kind of command that is older than `BRAIN_LEVEL` lists served paths, names a brain as a subject, or is
+/// sent by a brain.
 fn is_of_brain_level(command: &Command) -> bool {
     let envelope = if let Command::FreezeIntent(it) = command {
         let payload = &it.payload.payload;
@@ -251,6 +260,7 @@ fn is_of_usage_level(act: &MissionActV1) -> bool {
         || matches!(act, MissionActV1::Branch(it) if has_later_terms(&it.contract))
 }
 
+/// Whether the contract of a mission's step has terms that need `USAGE_LEVEL`.
 fn has_later_terms(contract: &ContractV1) -> bool {
     !contract.terms.access.is_empty()
         || contract.terms.has_seats()
@@ -263,6 +273,7 @@ fn is_of_run_level(act: &MissionActV1) -> bool {
         || matches!(act, MissionActV1::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
 }
 
+/// Whether the contract of a mission's step has a task or any terms. Both need `RUN_LEVEL`.
 fn has_terms(contract: &ContractV1) -> bool {
     contract.task_optional.is_some() || !contract.terms.is_empty()
 }
@@ -280,10 +291,11 @@ fn is_of_call_level(payload: &ActionPayload) -> bool {
 
 fn is_of_admission_level(proposal: &ProposalV1) -> bool {
     let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
-if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
+        if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
     proposal.asks_persons_optional.is_some() || proposal.payload.needs_persons() || has_later_grant
 }
 
+/// Whether the grant has a field that needs `ADMISSION_LEVEL`.
 fn is_later_grant(grant: &AutonomyGrantV1) -> bool {
     grant.daily_budget_optional.is_some() || grant.restorable_tier_optional.is_some()
 }
@@ -326,8 +338,8 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
     }
 }
 
-/// Whether earlier builds refuse an approval in the command when they admit it. They then do not
-/// even answer a repeat of a decision.
+/// Whether the command has an approval that builds below `APPROVAL_LEVEL` already refuse in `admit`. Those builds
+/// refuse such a command even if it only repeats a decision, so this build must do the same.
 fn has_later_approval(command: &Command) -> bool {
     let mut approvals = command.approvals().iter().map(|it| it.record());
     approvals.any(|it| {
@@ -337,8 +349,9 @@ fn has_later_approval(command: &Command) -> bool {
     })
 }
 
-/// Whether builds of the genesis' feature level can read it. No genesis has admissions, because
-/// the parties of a founding have certificates. It has no blocks either, because persons ratify each one.
+/// Whether builds of the genesis' own feature level can read the genesis. At no level may a genesis have admissions,
+/// because the parties of a founding have certificates. It may have no blocks either, because persons ratify each
+/// block.
 pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     let has_admissions =
         genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission_optional.is_some());
@@ -399,7 +412,7 @@ fn lists_relying_parties(constitution: &ConstitutionV1) -> bool {
     !constitution.relying_parties.is_empty()
 }
 
-/// Whether the roster has lists of builds or policies that were added to the first ones.
+/// Whether the roster pins further builds or policies for the sentinel or the actuator, beside their original ones.
 fn has_added_pins(roster: &RosterV1) -> bool {
     let parties = [&roster.sentinel, &roster.actuator];
     parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty()))

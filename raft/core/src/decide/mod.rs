@@ -54,7 +54,8 @@ use crate::{checks, evidence_rules, mission};
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Outcome {
-    /// The events. A refusal has only audit lines, or the record of a withheld effect.
+    /// The events. A refused command can only have an audit line, which records the refusal, or the record of a
+    /// withheld effect.
     pub events: Vec<Event>,
     /// The reply to the caller.
     pub reply: Result<Accepted, Refusal>,
@@ -105,7 +106,8 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
     };
-    // A repeat has no events, and gets its first outcome also during a stop.
+    // Refuse an accepted command if a stop covers it. A repeat has no events, so it skips the fence and gets its first
+    // outcome even during a stop.
     let decision = decision.and_then(|(events, accepted)| {
         if !events.is_empty() {
             fence_command(state, command)?;
@@ -131,8 +133,8 @@ fn check_signer<T>(
     Ok(())
 }
 
-/// Writes an audit line for a refused command of an enrolled subject. The number per subject and
-/// tick is limited, so that refused commands cannot fill the journal.
+/// Returns the *audit line* for a refused command of an enrolled subject: an event that records the refusal. Each
+/// subject gets only a few such events for each tick, so that refused commands cannot fill the journal.
 fn audit(state: &Authority, command: &Command, refusal: Refusal) -> Vec<Event> {
     let Some((governance, envelope)) = state.governance.as_ref().zip(command.client()) else {
         return Vec::new();

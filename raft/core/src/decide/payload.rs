@@ -3,6 +3,8 @@
 //! The check runs when the intent is frozen, and again at PREPARE and COMMIT. Changes inside the
 //! journal are also checked at their activation. An action that was lawful earlier may not be
 //! lawful any more.
+//!
+//! An action is *lawful* if the kernel and the constitution allow it. Most violations are refused as `KernelFloor`.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX, TEAM_LEVEL};
@@ -40,9 +42,10 @@ pub(super) fn check_payload(
         | ActionPayload::BlockArchive(swap)
         | ActionPayload::ExternalEffect(swap) => return check_swap(swap),
         ActionPayload::Call(it) => {
-            // Earlier builds refuse a mark as an invalid name.
-            let is_known = governance.feature_level >= TEAM_LEVEL || !it.call.has_marks();
-            ensure(it.is_valid() && is_known, Refusal::UnlandableCandidate)?;
+            // A mark is a special argument that carries the call's rule about repeats, or asks for a second run.
+            // Earlier builds refuse a mark as an invalid argument name, so the same refusal applies below `TEAM_LEVEL`.
+            let level_allows_marks = governance.feature_level >= TEAM_LEVEL || !it.call.has_marks();
+            ensure(it.is_valid() && level_allows_marks, Refusal::UnlandableCandidate)?;
             return check_swap(&it.swap);
         }
         ActionPayload::ConstitutionAmend(amend) => {
@@ -75,8 +78,9 @@ pub(super) fn check_payload(
     ensure(holds, Refusal::KernelFloor)
 }
 
-/// Checks the amendment of an added repository, or the keys and the grant of an admission. Each part is checked in the
-/// state that the earlier parts lead to.
+/// Checks the further actions (*parts*) that a change of a subject bundles: the amendment with the first rules of an
+/// added repository, or the passkeys and the grant of an admission. Each part of an admission is checked in the state
+/// that the earlier parts lead to.
 fn check_parts(
     state: &Authority,
     proposer: &ClientIdentityV1,
@@ -99,13 +103,13 @@ fn check_parts(
     Ok(())
 }
 
-/// Whether enough persons remain after the change to propose and approve others.
+/// Whether enough persons remain after the change to propose and approve further changes.
 fn leaves_enough_persons(after: &OrganismAfter<'_>) -> bool {
     after.can_be_governed() || Bug::NobodyLeft.planted()
 }
 
-/// Whether the constitution does not end before it takes effect. An expired constitution could only
-/// be replaced by its successor.
+/// Whether the constitution `next` is still valid when it takes effect. Under an expired constitution, persons could
+/// only reset stops and amend it.
 fn ends_after_its_start(state: &Authority, next: &ConstitutionV1) -> bool {
     let from = next.effective_at.max(state.clock.state_time);
     next.expires_at_optional.is_none_or(|end| end > from)
@@ -122,6 +126,7 @@ fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
     ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
+/// Checks the form of a *swap*: an effect other than a landing that moves one resource from an old head to a new head.
 fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
     let is_head = |id: &[u8]| id.len() <= 64;
     let is_well_formed = is_head(&swap.old.0)
@@ -133,7 +138,8 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
     ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
-/// A mode needs an activation of its own and gate receipts, and the constitution and the root must allow it.
+/// Checks a change of the mode. The constitution and the root must allow the new mode, and it must differ from the
+/// active mode. The proposal must name gate receipts as its evidence, and a rollback plan.
 fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), Refusal> {
     let allowed = governance.constitution.allowed_autonomy_modes.contains(&mode.mode)
         && class::allows_mode(&governance.kernel, mode.mode)
@@ -153,7 +159,8 @@ fn check_grant_change(
         GrantPayload::Promote(promotion) => check_promotion(state, governance, proposer, promotion),
         GrantPayload::Demote(id, tier) => {
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
-            // A lowered grant can still be demoted, so that it is never restored higher.
+            // A grant that a reset has lowered can still be demoted. That lowers the tier up to which persons can
+            // restore it.
             let highest = stored.grant.restorable_tier_optional;
             ensure(*tier < highest.unwrap_or(stored.grant.max_tier), Refusal::KernelFloor)
         }
@@ -166,9 +173,8 @@ fn check_grant_change(
     }
 }
 
-/// Checks a promotion. It raises a grant by one tier, for exactly the subject, actions and
-/// resources that the evidence covers. The promoted person does not propose it. It needs data and a
-/// way back.
+/// Checks a promotion. It raises a grant by one tier, for exactly the subject, actions and resources that the evidence
+/// covers. The promoted person does not propose it. It must name a dataset as its evidence, and a rollback plan.
 fn check_promotion(
     state: &Authority,
     governance: &Governance,
@@ -183,26 +189,26 @@ fn check_promotion(
         Some(id) => Some(&governance.grants.get(id).ok_or(Refusal::WrongState)?.grant),
         None => None,
     };
-    let one_step = match replaced {
+    let is_tier_allowed = match replaced {
         Some(old) => {
             (has_same_terms(old, grant) || Bug::PromotionOfAnotherTuple.planted())
                 && terms::one_higher(old.max_tier) == grant.max_tier
         }
         None => grant.max_tier <= Tier::A1,
     };
-    let has_free_place = promotion.replaces_optional.is_some() || governance.grants.len() < GRANTS_MAX;
+    let has_room = promotion.replaces_optional.is_some() || governance.grants.len() < GRANTS_MAX;
     let bounded = |len: usize| (1..=SCOPES_MAX).contains(&len);
-    let is_valid = one_step
-        && has_free_place
+    let is_valid = is_tier_allowed
+        && has_room
         && (promotion.dataset_digest != Digest::ZERO || Bug::PromotionWithoutData.planted())
         && promotion.rollback_digest != Digest::ZERO
-        // The journal fills in the marker of the promotion.
+        // The proposer leaves this field empty. The activation fills in the digest of the promotion's marker.
         && grant.promotion_receipt_id == Digest::ZERO
         && grant.expires_at > state.clock.state_time
         && grant.issued_at <= state.clock.state_time
         && grant.budget > 0
-&& grant.daily_budget_optional != Some(0)
-&& grant.restorable_tier_optional.is_none()
+        && grant.daily_budget_optional != Some(0)
+        && grant.restorable_tier_optional.is_none()
         && bounded(grant.action_classes.len())
         && bounded(grant.risk_domains.len())
         && bounded(grant.resource_environment_scope.len());
@@ -230,28 +236,29 @@ fn check_subject_change(
 ) -> Result<(), Refusal> {
     match change {
         SubjectPayload::Enrol(subject) => {
-            let new = subject_can_be_enrolled(governance, subject);
-            ensure(new, Refusal::KernelFloor)
+            let is_allowed = subject_can_be_enrolled(governance, subject);
+            ensure(is_allowed, Refusal::KernelFloor)
         }
         SubjectPayload::Admit(admit) => {
-            let new = subject_can_be_enrolled(governance, &admit.subject) && bundled::is_for_one_subject(admit);
-            ensure(new, Refusal::KernelFloor)
+            let is_allowed = subject_can_be_enrolled(governance, &admit.subject) && bundled::is_for_one_subject(admit);
+            ensure(is_allowed, Refusal::KernelFloor)
         }
         SubjectPayload::AddRepository(added) => {
-            let new =
+            let is_allowed =
                 subject_can_be_enrolled(governance, &added.gate) && bundled::repository_can_be_added(governance, added);
-            ensure(new, Refusal::KernelFloor)
+            ensure(is_allowed, Refusal::KernelFloor)
         }
-        // What persons read as a new key must not also be a new admission.
+        // Persons read a rotation as a mere change of the key, so it must not also carry a new admission.
         SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
         SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
             let subject = &change.record(|id| governance.enrolled(id)).ok_or(Refusal::WrongState)?;
-            let known = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
+            let current = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
             let governs = |it: &ClientIdentityV1| it.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
             let without_subject =
                 OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
-            let is_allowed = subject_can_be_rotated(governance, known, subject)
-                && (governs(subject) || !governs(known) || leaves_enough_persons(&without_subject));
+            // If the subject loses the scope `organism`, enough other persons must remain to govern.
+            let is_allowed = subject_can_be_rotated(governance, current, subject)
+                && (governs(subject) || !governs(current) || leaves_enough_persons(&without_subject));
             ensure(is_allowed, Refusal::KernelFloor)
         }
         SubjectPayload::Revoke(subject) => {
@@ -274,16 +281,16 @@ pub(super) fn subject_can_be_enrolled(governance: &Governance, subject: &ClientI
         && key_is_new(governance, &subject.public_key)
 }
 
-/// Whether `subject` may take the place of `known`, which has the same name. It stays a client of
-/// the same kind and person. From [`ADMISSION_LEVEL`] on it may keep its key.
+/// Whether `subject` may take the place of `current`, which has the same name. It stays a client of the same kind and
+/// person. From [`ADMISSION_LEVEL`] on it may keep its key.
 pub(super) fn subject_can_be_rotated(
     governance: &Governance,
-    known: &ClientIdentityV1,
+    current: &ClientIdentityV1,
     subject: &ClientIdentityV1,
 ) -> bool {
-    let keeps_key = governance.feature_level >= ADMISSION_LEVEL && known.public_key == subject.public_key;
-    known.actor_kind == subject.actor_kind
-        && known.person_optional == subject.person_optional
+    let keeps_key = governance.feature_level >= ADMISSION_LEVEL && current.public_key == subject.public_key;
+    current.actor_kind == subject.actor_kind
+        && current.person_optional == subject.person_optional
         && subject_is_sound(governance, subject)
         && (keeps_key || key_is_new(governance, &subject.public_key))
 }
@@ -299,13 +306,14 @@ fn subject_is_sound(governance: &Governance, subject: &ClientIdentityV1) -> bool
         && name != terms::ISSUER
 }
 
+/// Whether the key is valid, and not in use by the root, the roster, a subject or the quorum.
 fn key_is_new(governance: &Governance, key: &PublicKey) -> bool {
-    let new = check_key(key).is_ok()
+    let is_new = check_key(key).is_ok()
         && *key != governance.kernel.pinned_external_root_key
         && !roster::keys(&governance.roster).contains(key)
         && governance.subjects.values().all(|s| s.public_key != *key)
         && governance.quorum_key.as_ref().is_none_or(|q| q.group_key != *key);
-    new || Bug::KeyInTwoPlaces.planted()
+    is_new || Bug::KeyInTwoPlaces.planted()
 }
 
 fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change: &KeyPayload) -> Result<(), Refusal> {
@@ -315,8 +323,8 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change
             if key.subject_id == *proposer.person() {
                 return Err(Refusal::SelfAuthorization);
             }
-            let new = key_can_be_enrolled(governance, key);
-            ensure(new, Refusal::KernelFloor)
+            let is_allowed = key_can_be_enrolled(governance, key);
+            ensure(is_allowed, Refusal::KernelFloor)
         }
         KeyPayload::Rotate(old, key) => {
             let live = live_key(governance, old)?;
@@ -369,8 +377,9 @@ pub(super) fn key_is_well_formed(key: &HumanKeyV1, feature_level: u64) -> bool {
         && (feature_level < APPROVAL_LEVEL || class_fits_backup_flag(key) || Bug::ClassUnchecked.planted())
 }
 
-/// Whether the key's class says the same as its backup flag. The flag is the only evidence, because
-/// browsers attest nothing. The kernel lists classes, and so decides whether synced keys count.
+/// Whether the passkey's attestation class agrees with its backup flag, which says that the key can be synced to other
+/// devices. The flag is the only evidence for the class, because browsers attest nothing. The kernel lists the allowed
+/// classes, and so decides whether synced passkeys may approve.
 fn class_fits_backup_flag(key: &HumanKeyV1) -> bool {
     match key.attestation_class {
         AttestationClass::Hardware => !key.backup_eligible,

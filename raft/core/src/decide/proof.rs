@@ -13,7 +13,8 @@ use crate::authority::Authority;
 use crate::guard::{Decision, governance};
 use crate::registry::PROOF_LEVEL;
 
-/// Records a pulse that sentinel and actuator have signed.
+/// Records a proof of the stop path. The sentinel signs `pulse`, and the actuator signs in `heard` that it has received
+/// that pulse.
 pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Signed<PulseHeardV1>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, pulse, &governance.roster.sentinel.key)?;
@@ -27,7 +28,8 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     let as_of = pulse.record().state_time;
     let now = state.clock.state_time;
     let accepted = Accepted::StopPathProven(as_of);
-    // The time 0 means that the stop path was never proven, so no pulse may have it.
+    // Accept a repeat of the last pulse. The time 0 is not a repeat: in the state it means that the stop path was never
+    // proven, so no pulse may have it.
     if as_of == state.stop_path_proven_at && as_of > 0 {
         return Ok((Vec::new(), accepted));
     }

@@ -1,4 +1,11 @@
-//! Decides what agents, persons and gates ask of the landing queue.
+//! Decides what agents, persons and git gates ask of the landing queue.
+//!
+//! An agent submits a landing request, which becomes an `Entry` of the queue. The request names the git gate
+//! that *carries* it: `crate::queue` derives the request's next `Step`, and the gate takes that step with a command.
+//!
+//! A *build* is the gate's attempt to apply the requested change on top of a commit. An *exact* request lands the
+//! agent's own commit, and all other methods land a commit that the gate builds. A *review* is an intent that only
+//! collects persons' approvals of the change.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
@@ -53,7 +60,8 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Dec
     }
 }
 
-/// The end of the request behind an intent that another event of the same command ends.
+/// Returns the event that ends the landing request to which `intent` belongs. `None` if it belongs to no request. The
+/// caller ends the intent itself with an event of its own, so this event leaves the intent out.
 pub(super) fn ended_with(
     state: &Authority,
     intent: IntentDigest,
@@ -78,7 +86,8 @@ impl<'a> Call<'a> {
         self.record(QueueEventV1 { request_id, change, ended_intents: Vec::new() })
     }
 
-    /// The subject that asks. A relay asks for an account of its forge, and then only for the head of a pull request.
+    /// Returns the subject on whose behalf the request is made. Usually that is the caller. A relay can ask on behalf
+    /// of an account of its forge, but only to land the head of a pull request.
     fn agent_of(&self, request: &LandingRequestV1) -> Result<&'a ClientIdentityV1, Refusal> {
         let Some(asker) = &request.asker_optional else {
             return Ok(self.caller);
@@ -103,14 +112,16 @@ impl<'a> Call<'a> {
         let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
         let has_gate = self.governance.enrolled(&request.executor_subject_id).is_some_and(is_gate);
         ensure(may_propose && has_gate && agent.scopes.contains(&branch.repository), Refusal::Unauthorized)?;
-        // The journal keeps no head of a free ref, so it could not tell which base has landed.
+        // A free ref is one that is not protected. The journal keeps no head for it, so it could not tell which base
+        // has landed.
         ensure(!self.governance.is_free(branch), Refusal::NotSupported)?;
         check_form(request)?;
         let lifetime = request.expires_at.saturating_sub(state.clock.state_time);
         ensure(lifetime > 0, Refusal::Expired)?;
         ensure(lifetime <= REQUEST_TTL_MS_MAX, Refusal::TimeStale)?;
-        let own = || state.queue.iter().filter(|it| it.agent == agent.subject_id);
-        if let Some(first) = own().find(|it| request.repeats(&it.request)) {
+        let requests_of_agent = || state.queue.iter().filter(|it| it.agent == agent.subject_id);
+        // A repeat of an open request only extends that request's lifetime.
+        if let Some(first) = requests_of_agent().find(|it| request.repeats(&it.request)) {
             let expires_at =
                 request.expires_at.max(first.request.expires_at).min(first.requested_at + REQUEST_TTL_MS_MAX);
             return self.change(first.id, QueueChange::Repeated(expires_at));
@@ -119,15 +130,20 @@ impl<'a> Call<'a> {
             let mission = id.number().and_then(|it| state.mission(it)).ok_or(Refusal::UnknownMission)?;
             ensure(mission.closing.is_none(), Refusal::UnknownMission)?;
             ensure(mission.agent == agent.subject_id, Refusal::Unauthorized)?;
-            // A step has one landing, so two requests would take it from each other.
-            ensure(own().all(|it| it.request.mission_id_optional.as_ref() != Some(id)), Refusal::ResourceReserved)?;
+            // A mission may have only one open request. Its step has a single landing, for which two requests would
+            // compete.
+            ensure(
+                requests_of_agent().all(|it| it.request.mission_id_optional.as_ref() != Some(id)),
+                Refusal::ResourceReserved,
+            )?;
         }
-        let has_room = own().count() < REQUESTS_OPEN_PER_SUBJECT_MAX && state.queue.len() < REQUESTS_OPEN_MAX;
+        let has_room =
+            requests_of_agent().count() < REQUESTS_OPEN_PER_SUBJECT_MAX && state.queue.len() < REQUESTS_OPEN_MAX;
         ensure(has_room, Refusal::LimitExceeded)?;
         self.change(id, QueueChange::Requested(Box::new(request.clone())))
     }
 
-    /// A request that the caller carries, with its next step.
+    /// Returns the request `id` with its next step. Refuses unless the caller is the git gate that the request names.
     fn carried(&self, id: &Digest) -> Result<(&'a Entry, Step), Refusal> {
         let request = &self.state.request(id).ok_or(Refusal::UnknownIntent)?.request;
         let is_its_gate = request.executor_subject_id == self.caller.subject_id;
@@ -136,6 +152,7 @@ impl<'a> Call<'a> {
         plan.find(|(it, _)| it.id == *id).ok_or(Refusal::UnknownIntent)
     }
 
+    /// Records what the relay has seen on its forge. Once the request has a pull request, its number cannot change.
     fn note_forge(self, id: &Digest, seen: &OnForgeV1) -> Decision {
         let (entry, step) = self.carried(id)?;
         let keeps_number = entry.pull_request().is_none() || seen.opened_optional == entry.on_forge.opened_optional;
@@ -143,7 +160,8 @@ impl<'a> Call<'a> {
         self.change(*id, QueueChange::OnForge(seen.clone()))
     }
 
-    /// Records the commits of a request. If some belong to another request, it records that parent first.
+    /// Records the commits of a request, as the gate has listed them. If some of them belong to another request, this
+    /// records that request as the *parent* instead. The gate then lists again, only above the parent's commit `above`.
     fn list(self, id: &Digest, above: Option<&Bytes>, contents: &ContentsV1) -> Decision {
         let (entry, step) = self.carried(id)?;
         ensure(step == Step::List(above.cloned()), Refusal::WrongState)?;
@@ -162,6 +180,7 @@ impl<'a> Call<'a> {
         self.change(*id, QueueChange::MovedToFront)
     }
 
+    /// Records the gate's build. It must be on top of the commit that the step names, and fit the request's method.
     fn build(self, id: &Digest, build: &BuildV1) -> Decision {
         let (entry, Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = self.carried(id)? else {
             return Err(Refusal::WrongState);
@@ -172,6 +191,7 @@ impl<'a> Call<'a> {
         let is_base_well_formed = build.onto.0.is_empty() || build.onto.0.len() == land.new.0.len();
         ensure(is_base_well_formed, Refusal::UnlandableCandidate)?;
         if let BuildResult::Commit(commit, contents, _) = &build.result {
+            // A pinned request is an exact request that may land only on the head that it names.
             let is_requested = if entry.request.method != LandingMethod::Exact {
                 !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
             } else if queue::is_pinned(self.state, entry) {
@@ -181,16 +201,19 @@ impl<'a> Call<'a> {
             };
             require(is_requested, Refusal::CandidateMismatch, Bug::GateSwapsTheCommit)?;
             declined::check_contents(self.state, contents, commit)?;
-            // The rules about owners have changed during the build, so the gate builds again.
+            // The build's list of touched owner rules must fit the rules in force. If those have changed during the
+            // build, it is refused, and the gate builds again.
             let paths = self.governance.constitution.path_rules(&land.resource.repository);
             ensure(contents.owned_list().is_none() || paths.listed_in(contents).is_some(), Refusal::WrongState)?;
-            // Otherwise a gate could hide that persons have declined the head.
+            // A built commit that lists its ancestors must list the requested head. Otherwise a gate could hide that
+            // persons have declined that head.
             let lists_head = *commit == land.new || contents.ancestors_optional.iter().all(|it| it.contains(&land.new));
             ensure(lists_head, Refusal::CandidateMismatch)?;
         }
         self.change(*id, QueueChange::Built(build.clone(), is_ahead))
     }
 
+    /// Takes the request's next step, if the journal can take it without further input from the gate.
     fn advance(self, id: &Digest) -> Decision {
         let state = self.state;
         let (entry, step) = self.carried(id)?;
@@ -203,7 +226,7 @@ impl<'a> Call<'a> {
             Step::Freeze(receipts) => self.freeze(entry, &receipts),
             Step::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
             Step::End(end) => self.record(queue::ended(state, entry, *end)),
-            // A second service of this gate was faster.
+            // No such step is due, because a second service of this gate has taken it first. Nothing changes.
             Step::Build(..)
             | Step::BuildChild(..)
             | Step::List(_)
@@ -217,7 +240,8 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// A refused freeze ends the request. An approved change with a new warning needs a new review.
+    /// Freezes the request's next intent. If FREEZE refuses the intent, this ends the request instead. If the intent
+    /// has a warning that its approved review lacked, this drops the review instead, so that persons are asked again.
     fn freeze(self, entry: &Entry, receipts: &[Digest]) -> Decision {
         let state = self.state;
         let agent = self.governance.enrolled(&entry.agent).ok_or(Refusal::Unauthorized)?;
@@ -245,7 +269,8 @@ impl<'a> Call<'a> {
         self.record(event)
     }
 
-    /// Takes the gate's word for the verifiers' findings. That word can only add persons to a landing.
+    /// Drops an intent that the verifiers reject only for its size, so that persons decide the request. The journal
+    /// believes the gate's report of that finding, because a false report can only bring persons into the decision.
     fn ask_persons(self, id: &Digest, intent: IntentDigest, limit: &Text) -> Decision {
         let dropped = self.give_up(id, intent)?;
         let variant = self.state.intents.get(&intent).map(|it| it.intent.required_authority_variant);
@@ -268,7 +293,7 @@ impl<'a> Call<'a> {
         let entry = state.request(id).ok_or(Refusal::UnknownIntent)?;
         let is_person = self.is_person();
         let is_withdrawal = cause == RequestEnd::Withdrawn;
-        // A relay passes on that a pull request has withdrawn its landing.
+        // A gate may withdraw only a request with a pull request: the relay passes on a withdrawal from the forge.
         let gate_may_end = cause == RequestEnd::Refused || (is_withdrawal && entry.pull_request().is_some());
         let person_may_end = matches!(cause, RequestEnd::Removed | RequestEnd::SentBack)
             || (is_withdrawal && state.feature_level() >= TEAM_LEVEL);
@@ -279,10 +304,11 @@ impl<'a> Call<'a> {
         // Only the gate can name a refusal.
         ensure(ends_as_gate || refusal.is_none(), Refusal::Unauthorized)?;
         ensure((1..=REQUEST_REMARKS_MAX).contains(&remarks.len()), Refusal::LimitExceeded)?;
-        // The journal remembers declined work by its intent.
+        // A request can be sent back only once it has an intent, because the journal remembers declined work by intent.
         let has_intent = entry.intents().next().is_some_and(|it| state.intents.contains_key(&it));
         ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
-        // After COMMIT only the gate can say that it will not move the ref.
+        // After COMMIT only the gate may end the request, and only before its claim. No other party can promise that
+        // the ref will not move.
         let is_unclaimed = matches!(entry.intent.and_then(|it| state.effect_of(it)), Some((EffectStage::Unclaimed, _)));
         ensure(!state.is_committed(entry) || (ends_as_gate && is_unclaimed), Refusal::WrongState)?;
         let mut end = queue::end(entry, cause, refusal);
@@ -292,6 +318,7 @@ impl<'a> Call<'a> {
     }
 }
 
+/// Checks the parts of a landing request that need no state.
 fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
     let land = &request.land;
     let length = request.land.new.0.len();

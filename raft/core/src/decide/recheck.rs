@@ -42,7 +42,7 @@ pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result
         return Err(Refusal::Unauthorized);
     }
     check_grant(state, intent)?;
-    // An intent from before the feature level of missions can be about money.
+    // FREEZE refuses effects on money only from the feature level of missions on. This intent may be older.
     check_money(governance, &intent.payload)?;
     check_intent_step(state, intent)?;
     declined::check_intent(state, intent)?;
@@ -50,8 +50,8 @@ pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result
     check_stop_path(state)
 }
 
-/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a
-/// freeze and amend the constitution. Otherwise nothing could end that state.
+/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a freeze and amend
+/// the constitution. Otherwise the organism could never act again.
 fn allowed_after_expiry(intent: &SovereignActionIntentV1) -> bool {
     intent.required_authority_variant == AuthorityVariant::Human
         && matches!(intent.payload, ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_))
@@ -69,13 +69,14 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
     if state.clock.state_time >= grant.grant.expires_at {
         return Err(Refusal::Expired);
     }
-    // A change of the organism comes here again after its COMMIT has spent the canary. PREPARE counts for it.
-    let left = if intent.action.is_external() {
+    // For a change of the organism, ignore the grant's canary. The activation runs this check after COMMIT, which may
+    // have spent the canary's last action. PREPARE enforces the canary for such a change.
+    let actions_left = if intent.action.is_external() {
         grant.left(state.clock.state_time)
     } else {
         grant.budget_left(state.clock.state_time)
     };
-    if left == 0 {
+    if actions_left == 0 {
         return Err(Refusal::BudgetExceeded);
     }
     Ok(())

@@ -5,10 +5,9 @@
 //!   lost journal:      └┄┄┄▶ leaves that no party has any more
 //! ```
 //!
-//! No command leads here. Each node host begins the history from the same backup and the same act,
-//! so all nodes start with equal states. The lost leaves may have revoked keys and issued numbers.
-//! The act therefore repeats the revocations, and all numbers go on after one that the lost journal
-//! never reached.
+//! No command leads here. Each node host begins the history from the same backup and the same act, so all nodes start
+//! with equal states. The lost leaves may have revoked keys and issued numbers. The act therefore repeats the
+//! revocations, and all counters continue after `last_number`, which the lost journal never reached.
 
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
@@ -40,15 +39,16 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
     })?;
     require(recovery.kept == kept, Refusal::StaleHead, Bug::OtherLeavesKept)?;
     require(recovery.history > before.history, Refusal::WrongState, Bug::HistoryRepeated)?;
-    // No leaf raises a number by more than one. A party may know more leaves than the act, so half
-    // of the numbers stay free for them.
-    let lost = recovery.last_seen.size.saturating_sub(kept.size);
-    let reached = highest_number(state, before).saturating_add(lost);
+    // No leaf raises a counter by more than one, so `reached` is the highest value that the known leaves can have
+    // issued. Some party may know more lost leaves than the act does. As a margin for those, `last_number` must be at
+    // least twice as high.
+    let lost_leaves = recovery.last_seen.size.saturating_sub(kept.size);
+    let reached = highest_number(state, before).saturating_add(lost_leaves);
     require(recovery.last_number / 2 >= reached, Refusal::WrongState, Bug::NumbersRepeated)?;
-    // Lost leaves may have raised the level and listed builds.
-    let knows_builds = before.feature_level >= EVIDENCE_LEVEL || lost > 0;
-    let is_sound = (lost > 0 || recovery.last_seen == kept)
-        && (knows_builds || record.roster.builds.is_empty())
+    // The roster may list builds only from `EVIDENCE_LEVEL` on, but lost leaves may have raised the level that far.
+    let may_list_builds = before.feature_level >= EVIDENCE_LEVEL || lost_leaves > 0;
+    let is_sound = (lost_leaves > 0 || recovery.last_seen == kept)
+        && (may_list_builds || record.roster.builds.is_empty())
         && (before.feature_level >= FOUNDED_RULE_LEVEL || !record.kernel.evidence_rule_required)
         && (before.feature_level >= SERVICE_BUILDS_LEVEL || record.roster.builds.services.is_empty())
         && record.added_builds.is_empty()
@@ -62,7 +62,7 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
     put_into_force(state, act, ground)
 }
 
-/// The highest number that the kept leaves have issued.
+/// The highest value that any counter has reached in the kept leaves.
 pub(crate) fn highest_number(state: &Authority, governance: &Governance) -> u64 {
     let missions = state.missions.as_ref().map_or(0, |it| it.last.0);
     let numbers = [
@@ -97,12 +97,12 @@ pub(super) fn revoke_again(after: &mut Authority, recovery: &RecoveryV1) -> Resu
     }
     for subject in &recovery.subjects {
         let organism = governance(after)?;
-        let Some(known) = organism.enrolled(&subject.subject_id) else {
+        let Some(current) = organism.enrolled(&subject.subject_id) else {
             continue;
         };
         let change = match subject.revoked_at_optional {
             Some(_) => SubjectPayload::Revoke(subject.subject_id.clone()),
-            None if subject_can_be_rotated(organism, known, subject) => SubjectPayload::Rotate(subject.clone()),
+            None if subject_can_be_rotated(organism, current, subject) => SubjectPayload::Rotate(subject.clone()),
             None => return Err(Refusal::KernelFloor),
         };
         let changes = subject_changes(organism, &change, now);

@@ -4,6 +4,9 @@
 //! wrong organism are refused. An exact repeat gets the first outcome. Every other RED is latched.
 //! If its place in the chain is in doubt, its scope is everything. That applies to a gap or fork in
 //! the chain, an entry that this build cannot read, and an earlier organism epoch.
+//!
+//! Here an *entry* is one RED in that outbox, its *root* is the chain's hash after it, and a *segment* is a list of
+//! entries in one command. Each latch also creates a *ground*: the stop that stays in force until persons reset it.
 
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground, GroundCause};
 use redlatch_types::limits::RED_EARLY_MAX;
@@ -18,7 +21,7 @@ use crate::evolve::evolve;
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 
-/// Latches the REDs of a segment in order, in one entry.
+/// Latches the REDs of a segment in order, all at once.
 pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
     let governance = governance(state)?;
     for red in segment {
@@ -30,7 +33,8 @@ pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
             return Err(Refusal::Unauthorized);
         }
     }
-    // Each RED is judged after the REDs before it. A RED changes no intent.
+    // Judge each RED in a copy of the state to which the earlier REDs have been applied. The copy has no intents. A RED
+    // changes no intent, so `source_of` can read them from the original state.
     let mut after = state.without_actions();
     let mut events = Vec::new();
     let mut numbers = Vec::new();
@@ -56,7 +60,8 @@ fn source_of<'a>(state: &'a Authority, entry: &SentinelRedOutboxV1) -> Option<&'
     Some(&live.intent)
 }
 
-/// Latches one RED. Returns no event for an exact repeat, and the RED's latch if it is known.
+/// Latches one RED. Returns its event, and the number of its latch if that is known. There is no event for an exact
+/// repeat, or if the state cannot remember another RED that is out of order.
 fn latch_one(
     state: &Authority,
     governance: &Governance,
@@ -64,6 +69,7 @@ fn latch_one(
 ) -> (Option<Event>, Option<LatchNumber>) {
     let body = red.signed.envelope().digest();
     let Some(entry) = &red.entry else {
+        // This build cannot read the entry, so the state remembers the RED by the digest of its body.
         let repeated = state.outbox.broken.contains(&body) || Bug::UnreadableRedIgnored.planted();
         return if repeated || state.outbox.broken.len() >= RED_EARLY_MAX {
             (None, None)
@@ -71,7 +77,7 @@ fn latch_one(
             with_number(latch_event(state, governance, (red, source), None, ChainPlace::Unreadable))
         };
     };
-    // The root covers the entry's number. Admission has checked that.
+    // The root alone identifies an entry: `admit` has checked that the root's hash includes the entry's number.
     let known_latch = latches_of_current_sentinel(state)
         .find(|l| l.receipt.sentinel_outbox_root_digest == entry.signed_outbox_root_digest);
     let known_latch = known_latch.map(|l| l.receipt.latch_epoch);
@@ -81,7 +87,7 @@ fn latch_one(
             (Some(Event::RedChained(entry.outbox_epoch, entry.signed_outbox_root_digest)), known_latch)
         }
         ChainPosition::Broken if state.outbox.broken.contains(&body) => (None, known_latch),
-        // The limit of remembered broken REDs is reached. They already freeze everything, so one
+        // The state remembers no more broken or early REDs. Those REDs already freeze everything, so one
         // more changes nothing.
         ChainPosition::Broken if state.outbox.broken.len() >= RED_EARLY_MAX => (None, known_latch),
         ChainPosition::Early if state.outbox.early.len() >= RED_EARLY_MAX => (None, known_latch),
@@ -144,23 +150,25 @@ fn chain_position(state: &Authority, entry: &SentinelRedOutboxV1) -> ChainPositi
             None => ChainPosition::Early,
         };
     }
-    // The entry is not newer than the last one in order. The last one is compared by its root. An
-    // older one is compared with its live latch. Without a live latch it is archived, and was
-    // latched in its turn.
-    let is_watermark = number == outbox.number;
-    if is_watermark {
+    // The entry's number has been latched in order already, so the entry is either a repeat or a fork. For the last
+    // such number, compare the entry with the stored root. For an older number, compare it with the latch of that
+    // number. If that latch has left the state, the entry counts as a repeat.
+    let is_last_in_order = number == outbox.number;
+    if is_last_in_order {
         let same = outbox.root == Some(entry.signed_outbox_root_digest);
         return if same && !Bug::RedLatchedAgain.planted() { ChainPosition::Repeat } else { ChainPosition::Broken };
     }
     let live = latches_of_current_sentinel(state).find(|l| l.receipt.sentinel_outbox_epoch == number);
     match live {
         Some(l) if l.receipt.sentinel_outbox_root_digest != entry.signed_outbox_root_digest => ChainPosition::Broken,
+        // The outbox numbers its entries from 1.
         _ if number == OutboxEpoch(0) => ChainPosition::Broken,
         _ => ChainPosition::Repeat,
     }
 }
 
-/// Builds the latch with its mandate, ground and receipt.
+/// Builds the event of a new latch, with its mandate, ground and receipt. Also returns the latch's number. `entry` is
+/// `None` for a RED that this build cannot read.
 fn latch_event(
     state: &Authority,
     governance: &Governance,
@@ -206,7 +214,7 @@ fn ground_of(state: &Authority, receipt: &RedLatchReceiptV1, chain_position: Cha
     Ground { number, scopes, cause }
 }
 
-/// The sentinel has received the end of the stop, so the latch leaves the live state. Its ground
+/// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its ground
 /// stays until a reset.
 pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decision {
     let governance = governance(state)?;
@@ -214,8 +222,9 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decis
     let record = ack.record();
     let accepted = Accepted::OutboxAcknowledged(record.latch);
     let Some(latch) = state.latches.get(&record.latch) else {
-        let issued = record.latch.0 >= 1 && record.latch <= state.issued.latch;
-        return if issued { Ok((Vec::new(), accepted)) } else { Err(Refusal::WrongState) };
+        // A latch that was issued and has left the state is acknowledged already, so this is a repeat.
+        let was_issued = record.latch.0 >= 1 && record.latch <= state.issued.latch;
+        return if was_issued { Ok((Vec::new(), accepted)) } else { Err(Refusal::WrongState) };
     };
     let is_terminal = matches!(latch.state, LatchState::Terminal(_));
     let closes = (is_terminal || Bug::ClosedBeforeItsEnd.planted())

@@ -1,8 +1,12 @@
 //! Relying parties: the sites for which persons make their credentials, with the exact origins at
 //! which a person may be asked.
 //!
-//! A browser compares none of this with the constitution. So an origin that no browser would send,
-//! or that belongs to another site, is refused when it is proposed.
+//! A browser never compares its origin with the constitution, so it would not reveal a wrong entry. The journal
+//! therefore refuses a genesis or an amendment with an origin that no browser would send, or that belongs to another
+//! site.
+//!
+//! The *first* relying party is the one in the constitution's fields `webauthn_rp_id` and `webauthn_origins`. Further
+//! ones are *listed* in `relying_parties`.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +30,8 @@ fn is_sound(party: &RelyingPartyV1) -> bool {
     is_domain(party.rp_id.as_str()) && !party.origins.is_empty() && origins_are_sound(&party.origins, &party.rp_id)
 }
 
-/// Whether the origins of the first relying party are sound. Without any, its keys cannot be used.
+/// Whether the origins of the first relying party are sound. It may have no origins, but then its passkeys cannot be
+/// used.
 pub(super) fn first_is_sound(constitution: &ConstitutionV1) -> bool {
     let origins = &constitution.webauthn_origins;
     let rp_id = &constitution.webauthn_rp_id;
@@ -39,8 +44,8 @@ fn origins_are_sound(origins: &[Text], rp_id: &Text) -> bool {
     origins.len() <= ORIGINS_MAX && origins.iter().all(is_sound)
 }
 
-/// Whether a browser can send this origin for a credential of `rp_id`: scheme, host, and a port
-/// unless it is the scheme's own. Without TLS only `http://localhost:PORT` counts: a page on the
+/// Whether a browser can send this origin for a credential of `rp_id`. A browser writes the scheme and the host, and
+/// the port only if it is not the scheme's default. Without TLS only `http://localhost:PORT` is allowed: a page on the
 /// person's own computer, like the console.
 pub fn origin_is_sound(origin: &str, rp_id: &str) -> bool {
     let Some((scheme, rest)) = origin.split_once("://") else {
@@ -63,7 +68,7 @@ pub fn origin_is_sound(origin: &str, rp_id: &str) -> bool {
     is_domain(host) && (host == rp_id || is_below(host)) && port.is_none_or(is_exact)
 }
 
-/// Whether `name` is a domain in lower case, as a browser writes it. An IP address is none.
+/// Whether `name` is a domain in lower case, as a browser writes it. An IP address is not a domain.
 fn is_domain(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=LABEL_LEN_MAX).contains(&label.len())

@@ -1,5 +1,6 @@
-//! Rollbacks: a stop orders them in the entry of its marker, and the executor of each effect
-//! reports how its rollback ended.
+//! Rollbacks: a stop orders them in the same journal entry that writes the stop's marker. The executor of each effect
+//! then reports how its rollback ended. That report is the *answer* to the order. A *closed* resource accepts no new
+//! effect.
 //!
 //! ```text
 //!   SafetyClaim ─▶ marker · RollbackOrdered for each effect ─▶ the resource is closed
@@ -18,7 +19,7 @@ use crate::authority::{Authority, EffectStage, Rollback, TransactionStage};
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 
-/// The orders of a stop: one for every effect that the mandate undoes and that may be visible
+/// Returns the rollback orders of a stop: one for every effect that the mandate undoes and that may be visible
 /// outside. The latest effect comes first.
 pub(super) fn ordered(state: &Authority, stop: &SafetyMarkerV1) -> Vec<RollbackOrderV1> {
     let effects = state.effects_in_world();
@@ -56,7 +57,7 @@ pub(super) fn answer(state: &Authority, rollback: &Rollback, outcome: &Signed<Ef
     if rollback.answer == Some(record.outcome) {
         return Ok((Vec::new(), accepted));
     }
-    // While the effect may still be made, it cannot count as undone.
+    // While the executor may still make the original effect, no answer about its rollback is accepted.
     if !may_follow(rollback.answer, record.outcome) || is_being_made(state, order) {
         return Err(Refusal::WrongState);
     }

@@ -25,10 +25,10 @@ use crate::planted::Bug;
 use crate::registry::{FEATURE_LEVEL, ROSTER_LEVEL};
 use crate::scope::Act;
 
-/// Replaces the kernel and the roster, and persons if the act names them. Signed with the offline
-/// root key. The act freezes everything, so persons must reset the freeze afterwards. Only an act
-/// that does nothing but add builds or repositories freezes nothing. An act that begins a new
-/// history is refused here: see [`super::recovery`].
+/// Decides an act that the offline root key has signed. The act replaces the kernel and the roster, and also the
+/// persons if it names new ones. It freezes everything, so persons must reset the freeze afterwards. The exception is
+/// an act that only adds builds or repositories, which freezes nothing. An act that begins a new history is refused
+/// here: see [`super::recovery`].
 pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
     let before = governance(state)?;
     check_signer(before, act, &before.kernel.pinned_external_root_key)?;
@@ -47,7 +47,7 @@ pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
     put_into_force(state, act, state.issued.ground.next())
 }
 
-/// Puts a checked act into force. `ground` is the number of the freeze.
+/// Puts a checked act into force. `ground` is the number for the stop with which the act freezes everything.
 pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground: GroundNumber) -> Decision {
     let before = governance(state)?;
     let record = act.record();
@@ -63,8 +63,9 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground:
     if let Some(persons) = &record.persons_optional {
         events.extend(replace_persons(&mut after, persons)?);
     }
-    // If no person can govern the organism before the act, the act must still be able to stop
-    // everything. But an act that replaces persons must name enough of them.
+    // Enough persons must be able to govern the organism after the act. This is not demanded if they could not govern
+    // before the act either, because the root must still be able to stop everything. But an act that replaces
+    // persons must always name enough of them.
     let needs_deciders = record.persons_optional.is_some() || OrganismAfter::unchanged(before).can_be_governed();
     let can_be_governed = OrganismAfter::unchanged(governance(&after)?).can_be_governed();
     let keeps_deciders = can_be_governed || !needs_deciders;
@@ -72,10 +73,12 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground:
     Ok((events, Accepted::RootActed(record.number)))
 }
 
-/// Allows more builds of the sentinel or the actuator, or more repositories in the sentinel's rules,
-/// and freezes nothing. The texts must continue those in the roster and keep every build and rule,
-/// and the act must change nothing else. Otherwise it is refused. It must not freeze everything
-/// instead, because its signer read that it freezes nothing.
+/// Allows more builds of the sentinel or the actuator, or more repositories in the sentinel's rules, and freezes
+/// nothing.
+///
+/// The act carries each list of builds or policy in two versions: the text that the roster pins, and a longer text. The
+/// longer text must keep every build and rule, and the act must change nothing else. Otherwise the act is refused. It
+/// is not treated as an ordinary act that freezes everything, because its signer has read that it freezes nothing.
 fn add_pins(before: &Governance, act: &Signed<RootActV1>) -> Decision {
     let record = act.record();
     let builds = &record.added_builds;
@@ -92,7 +95,8 @@ fn add_pins(before: &Governance, act: &Signed<RootActV1>) -> Decision {
     require(keeps_builds, Refusal::KernelFloor, Bug::AddedBuildsUnchecked)?;
     let keeps_rules = policies.iter().all(AddedPinV1::only_adds_repositories);
     require(keeps_rules, Refusal::KernelFloor, Bug::AddedPoliciesUnchecked)?;
-    let event = Event::RootActed(Box::new(record.clone()), None, act.envelope().clone());
+    let ground = None;
+    let event = Event::RootActed(Box::new(record.clone()), ground, act.envelope().clone());
     Ok((vec![event], Accepted::RootActed(record.number)))
 }
 
@@ -122,7 +126,7 @@ fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result
         let organism = governance(after)?;
         let is_person = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator);
         let is_sound = match organism.enrolled(&subject.subject_id) {
-            Some(known) => subject_can_be_rotated(organism, known, subject),
+            Some(current) => subject_can_be_rotated(organism, current, subject),
             None => subject_can_be_enrolled(organism, subject),
         };
         if !is_person || !is_sound {
@@ -143,11 +147,12 @@ fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result
     Ok(events)
 }
 
-/// Checks an act of the root. The new kernel keeps the floors and pins the parties of the new
-/// roster. Every key of the roster appears once. If the sentinel is replaced, its successor starts
-/// a new chain, and the act names the last outbox root that the root knew. That root is not
-/// compared with the journal. Otherwise the owner of the old key could block the replacement by
-/// sending one more RED.
+/// Whether the contents of an act of the root are valid. The new kernel must keep the floors, and pin the parties of
+/// the new roster. Every key and every name of the roster must appear once.
+///
+/// If the sentinel is replaced, its successor starts a new chain of REDs. The act then names the last hash of the old
+/// outbox that its signer knew (`old_outbox_root_optional`). That hash is not compared with the journal. Otherwise the
+/// holder of the old sentinel's key could block the replacement by sending one more RED.
 pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
     let roster = &act.roster;
     let voters = roster.voters().count();
@@ -162,6 +167,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
         && (VOTERS_MIN..=VOTERS_MAX).contains(&voters)
         && roster::verifiers_are_numbered(&roster.verifiers)
         && roster::keys_are_distinct(&next, roster)
+        // The two further names are those of the sentinel and the actuator.
         && roster::names(roster).len() == roster.nodes.len() + VERIFIER_SEATS + 2
         && terms::constitution_holds(&constitution, &act.kernel, roster)
         && (act.old_outbox_root_optional.is_some() == replaces_sentinel)
@@ -196,7 +202,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     if nodes.len() != governance.roster.nodes.len() {
         return Err(Refusal::FeatureLevel);
     }
-    // A level may count fewer subjects as approvers.
+    // A higher level has stricter rules about who may approve, so check that enough approvers remain.
     crate::owners::check_level(governance, level)?;
     let before = OrganismAfter::unchanged(governance);
     let organism_after = OrganismAfter { feature_level: level, ..before };
@@ -206,9 +212,8 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     Ok((vec![Event::FeatureLevelRaised(level, envelopes)], accepted))
 }
 
-/// Makes a node that lost its disk a learner. The node counts again after its next promotion. Below
-/// the feature level that allows promotions this is refused, because the vote would be lost for
-/// good.
+/// Turns a node that has lost its disk into a learner. The node votes again after its next promotion. Below the feature
+/// level that allows promotions this is refused, because the node would lose its vote for good.
 pub(super) fn rejoin(state: &Authority, rejoin: &Signed<RejoinV1>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, rejoin.scope())?;

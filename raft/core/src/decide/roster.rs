@@ -1,5 +1,8 @@
-//! Rosters that may follow the one in force. Each step changes one node, so that the majorities
-//! before and after it overlap.
+//! Computes the roster that follows the one in force, and checks that it is valid. The checks of a proposal, its
+//! activation and the acts of the root use this file.
+//!
+//! A `RosterPayload` changes at most one node, so that the majorities before and after the change overlap. While a new
+//! node has steps of its join left, its `joining_optional` is set, and may name the node that it replaces.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +58,8 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
         }
         RosterPayload::Readmit(id, admission) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
-            // Readers take a new roster with the same nodes for a change of the verifiers.
+            // Refuse an unchanged admission. Readers of the journal would mistake a new roster with identical nodes for
+            // a change of the verifiers.
             if node.admission_optional.as_ref() == Some(admission) {
                 return None;
             }
@@ -70,7 +74,8 @@ fn can_complete(roster: &RosterV1, joining: JoiningV1) -> bool {
     roster.voters().count() < VOTERS_MAX && joining.replaces_optional.is_none_or(|id| roster.node(id).is_some())
 }
 
-/// A node whose predecessor has left has nothing more to replace.
+/// Updates the join of `node` if it was to replace the node `removed`. A learner then only awaits its promotion, and
+/// the join of a voter is complete.
 fn forget_replaced(node: &mut RosterNode, removed: NodeId) {
     if node.joining_optional.is_some_and(|it| it.replaces_optional == Some(removed)) {
         let promotion = JoiningV1 { replaces_optional: None };
@@ -94,8 +99,8 @@ pub(super) fn nodes_are_numbered(nodes: &[RosterNode]) -> bool {
     nodes.windows(2).all(|w| w[0].node_id < w[1].node_id) && nodes.iter().all(|n| n.node_id.0 != 0)
 }
 
-/// Whether the seats have the numbers 1 to 4. The number is the point at which the seat's key share
-/// lies (RFC 9591).
+/// Whether the verifiers have the numbers 1 to 4, in this order. The number identifies the verifier's share of the
+/// quorum's key (RFC 9591).
 pub(super) fn verifiers_are_numbered(verifiers: &[RosterVerifier]) -> bool {
     verifiers.len() == VERIFIER_SEATS && verifiers.iter().zip(1u16..).all(|(v, n)| v.identifier == n)
 }
@@ -151,6 +156,7 @@ pub(super) fn keys(roster: &RosterV1) -> BTreeSet<PublicKey> {
     keys_with_repeats(roster).into_iter().collect()
 }
 
+/// Every key of a roster. Unlike `keys`, this keeps duplicates, so that callers can detect them.
 pub(super) fn keys_with_repeats(roster: &RosterV1) -> Vec<PublicKey> {
     let mut keys = vec![roster.sentinel.key, roster.actuator.key];
     for node in &roster.nodes {

@@ -1,9 +1,12 @@
 //! The transaction of a stop. A RED's latch holds the mandate: what to stop, and how. The
 //! transaction carries the mandate out. It is the only transaction without a positive decision.
 //!
-//! The journal builds every attempt from the latch and compares it with the submitted one. So the
-//! actuator cannot widen or redirect the mandate. One attempt gets the marker, in the
-//! entry in which it claims the latch.
+//! The actuator drives the transaction with four commands: `store_intent`, `prepare`, `claim` and `finish`.
+//! An *attempt* is one try at this. If it expires before its claim, the actuator stores a new attempt.
+//!
+//! The journal derives every attempt from the latch, and compares it with the submitted attempt. So the
+//! actuator cannot widen or redirect the mandate. Only one attempt claims the latch, and that attempt gets the
+//! stop's marker.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
@@ -21,7 +24,8 @@ use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-/// Stores the attempt's bytes before the actuator signs them.
+/// Stores the attempt's bytes before the actuator signs them. A new attempt is refused while the previous attempt is
+/// still valid.
 pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) -> Decision {
     let governance = governance(state)?;
     let latch = pending_latch(state, attempt.latch_epoch)?;
@@ -35,6 +39,7 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) ->
         }
     }
     let previous = latch.attempt.as_ref().map(|a| &a.intent);
+    // These are the only values in which two attempts for one latch differ.
     let rebase = Rebase {
         attempt_sequence: previous.map_or(1, |p| p.attempt_sequence + 1),
         rebased_from: previous.map(SafetyActionIntentV1::digest),
@@ -42,10 +47,10 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) ->
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,
     };
-    let reused = previous
+    let reuses_nonce_or_key = previous
         .is_some_and(|p| p.nonce == attempt.nonce || p.attempt_idempotency_key == attempt.attempt_idempotency_key);
     let derived = SafetyActionIntentV1::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
-    let matches_mandate = !reused && derived == *attempt;
+    let matches_mandate = !reuses_nonce_or_key && derived == *attempt;
     require(matches_mandate, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
     Ok((vec![Event::SafetyIntentStored(Box::new(derived))], Accepted::SafetyStored(digest)))
 }
@@ -61,8 +66,8 @@ fn pending_latch(state: &Authority, number: LatchNumber) -> Result<&Latch, Refus
     }
 }
 
-/// Whether the attempt is still valid. It ends with its time or when the epoch changes. The latch
-/// stays.
+/// Whether the attempt is still valid. An attempt ends when it expires, or when the autonomy epoch changes. Its latch
+/// stays in force.
 fn is_attempt_valid(state: &Authority, attempt: &Attempt) -> bool {
     if Bug::AttemptNeverDies.planted() {
         return true;
@@ -97,29 +102,31 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapabilityV1>
     ))
 }
 
-/// Claims the latch. The claim, the marker and the published epoch are in one entry, in this order.
+/// Claims the latch for the prepared attempt, and carries out the stop. The events are the claim, the marker, the new
+/// autonomy epoch, the changes of grants, the aborts and the rollback orders, in this order and in one entry.
 pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
-    // A claimed latch keeps the attempt that claimed it. Other attempts are refused when they are
-    // stored.
+    // A second claim is refused here. A claimed latch keeps the attempt that claimed it, because `store_intent` refuses
+    // further attempts.
     let (latch, attempt, stage) = latch_of_transaction(state, id)?;
     if stage != LatchState::Pending {
         return Err(Refusal::WrongState);
     }
-    // The change of epoch starts and ends in this entry. So two changes are never open together.
+    // A valid attempt expects the epoch in force. The change of epoch starts and ends in this entry, so the changes of
+    // two stops never overlap.
     if !is_attempt_valid(state, attempt) {
         return Err(Refusal::Expired);
     }
     let number = latch.receipt.latch_epoch;
-    let old = governance.epoch.autonomy_epoch;
+    let old_epoch = governance.epoch.autonomy_epoch;
     let mandate = latch.receipt.mandate.clone();
     let mut marker = SafetyMarkerV1 {
         marker: state.issued.marker.next(),
         transaction_id: *id,
         latch_epoch: number,
         safety_intent_digest: attempt.intent.digest(),
-        old_autonomy_epoch: old,
-        new_autonomy_epoch: old.next(),
+        old_autonomy_epoch: old_epoch,
+        new_autonomy_epoch: old_epoch.next(),
         committed_at: state.clock.state_time,
         mandate,
         compensates: Vec::new(),
@@ -138,7 +145,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let (grant_events, grants) = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
         events.push(Event::EpochPublished(Box::new(AutonomyEpochV1 {
-            autonomy_epoch: old.next(),
+            autonomy_epoch: old_epoch.next(),
             grants_digest: grants_digest(grants.iter()),
             effective_at: state.clock.state_time,
             safety_state: SafetyState::Stopped,
@@ -152,21 +159,21 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     Ok((events, accepted))
 }
 
-/// Revokes or lowers the grants of the subjects that the mandate names. Also returns the grants
-/// that remain.
+/// Returns the events that revoke or demote the grants in the mandate's scopes, if the mandate asks for that. Also
+/// returns all grants as they are afterwards.
 fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (Vec<Event>, Vec<AutonomyGrantV1>) {
     let mut events = Vec::new();
     let mut remaining = Vec::new();
     for (id, stored) in &governance.grants {
-        let named = mandate.scopes.iter().any(|s| match s {
+        let is_in_scope = mandate.scopes.iter().any(|s| match s {
             RedScope::Everything => true,
             RedScope::Subject(subject) => *subject == stored.grant.subject_id,
             RedScope::Repository(name) => stored.grant.reaches_into(name),
             RedScope::Intent(..) | RedScope::Mission(..) | RedScope::ActionClass(..) => false,
         });
-        if named && mandate.verbs.contains(&NegativeVerb::Revoke) {
+        if is_in_scope && mandate.verbs.contains(&NegativeVerb::Revoke) {
             events.push(Event::GrantRevoked(*id));
-        } else if named && mandate.verbs.contains(&NegativeVerb::Demote) {
+        } else if is_in_scope && mandate.verbs.contains(&NegativeVerb::Demote) {
             let grant = &stored.grant;
             let tier = terms::one_lower(grant.restorable_tier_optional.unwrap_or(grant.max_tier));
             let lowered = activate::lowered(governance, grant, tier, now);
@@ -196,6 +203,8 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
         .collect()
 }
 
+/// Finds the latch whose attempt was prepared as the transaction `id`. Returns the latch, the attempt and the latch's
+/// state.
 fn latch_of_transaction<'a>(
     state: &'a Authority,
     id: &TransactionId,

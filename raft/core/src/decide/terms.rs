@@ -1,5 +1,8 @@
-//! The terms that every constitution must keep: the floors of the kernel. They hold for every
-//! proposer.
+//! The conditions that every kernel and every constitution must meet, whoever proposes them. The checks of a genesis,
+//! of an amendment and of an act of the root use this file.
+//!
+//! A *floor* is a minimum requirement, such as three votes for a decision. The kernel sets floors for the constitution,
+//! and this file sets floors for the kernel. A function named `…_holds` returns whether its argument is valid.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +20,16 @@ use crate::authority::Governance;
 use crate::planted::Bug;
 use crate::registry::{APPROVAL_LEVEL, registry_digest};
 
-/// The organism's owner. Human decisions use the owner's authority.
+/// The reserved name of the organism's owner. An intent without a grant, which persons decide, names this subject as
+/// the source of its authority.
 pub(crate) const OWNER: &str = "owner";
 /// The issuer of intents: the journal.
 pub(crate) const ISSUER: &str = "journal";
 
-/// Checks the floors that only the root can change.
+/// Whether the kernel, which only the root can change, meets the minimum requirements for every kernel.
 pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
-    // A key in a file is allowed in development organisms only.
-    let keys_are_kept =
+    // A person's passkey in a file is allowed in development organisms only.
+    let passkeys_are_protected =
         kind == OrganismKind::Development || !kernel.human_attestation_classes.contains(&AttestationClass::Software);
     kernel.minimum_verifier_seats >= 4
         && kernel.minimum_quorum_threshold >= 3
@@ -36,7 +40,7 @@ pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
         && kernel.sentinel_outbox_antirollback_required
         && kernel.required_sentinel_unavailable_fail_closed
         && kernel.canonicalization_version == CANONICALIZATION_VERSION
-        && keys_are_kept
+        && passkeys_are_protected
 }
 
 /// Whether the kernel pins the builds of the roster's verifiers, its sentinel and its actuator.
@@ -116,8 +120,9 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
     let current = &governance.constitution;
     next.constitution_epoch == current.constitution_epoch.next()
         && (next.previous_constitution_digest == current.digest() || Bug::AmendmentOfAnother.planted())
-        // The journal fills in the decision that was made under the constitution in force.
+        // The proposer leaves this field empty. The activation fills in the decision that has approved the amendment.
         && next.old_runtime_approval_digest == Digest::ZERO
+        // Blocks and the evidence rule have actions of their own, so an amendment must not change them.
         && (next.blocks == current.blocks || Bug::AmendmentChangesBlocks.planted())
         && (next.evidence_optional == current.evidence_optional
             || Bug::AmendmentChangesEvidence.planted())
@@ -132,7 +137,8 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && (governance.feature_level >= TEAM_LEVEL || next.owner_rules().is_empty())
 }
 
-/// Whether the feature level knows the options and long hosts of the checks. Earlier builds take both for invalid.
+/// Whether the feature level allows what the checks of `next` use. Options and long host names need `TEAM_LEVEL`,
+/// because earlier builds consider both invalid.
 fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
     governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level)
 }
@@ -149,8 +155,8 @@ pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Resu
     holds.then_some(next).ok_or(Refusal::KernelFloor)
 }
 
-/// Whether the relying parties of `next` are sound. Origins that earlier builds have accepted may
-/// stay.
+/// Whether the relying parties of `next` are sound. The origins of the first relying party are checked only if they
+/// change, so that origins which earlier builds have accepted may stay.
 fn relying_parties_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
     let keeps_origins = next.webauthn_origins == governance.constitution.webauthn_origins;
     let first_holds =

@@ -10,8 +10,9 @@ use crate::authority::Authority;
 use crate::guard::{Decision, check_scope, governance};
 use crate::planted::Bug;
 
-/// Sets state time to the (f+1)-th largest reading, with f = (n-1)/2, but never below the old state
-/// time. So state time never goes back and never runs ahead of every honest clock.
+/// Decides a tick, which carries signed clock readings of a majority of the n voters. Up to f = (n-1)/2 clocks may be
+/// wrong. So the new state time is the (f+1)-th largest reading, but at least the old state time. State time thus never
+/// goes back, and never runs ahead of every honest clock.
 pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<ClockReadingV1>]) -> Decision {
     let governance = governance(state)?;
     if number != state.clock.tick.next() {

@@ -1,7 +1,8 @@
 //! PREPARE, COMMIT and ABORT of positive transactions.
 //!
-//! PREPARE spends the one-shot capability of a decided intent and reserves its resource. COMMIT
-//! checks everything again and writes the marker, under which the executor may make the effect.
+//! PREPARE spends the one-shot capability of a decided intent and reserves its resource. COMMIT checks everything again
+//! and writes the marker, under which the executor may make the effect. ABORT removes a prepared transaction that can
+//! no longer commit.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{PREPARE_TTL_MS, RESOURCES_MAX};
@@ -31,8 +32,8 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
         IntentStage::InTransaction(id) => return repeated_prepare(*id, capability),
         IntentStage::Authorized(permit) => permit,
     };
-    let same = permit.capability.id() == *capability;
-    require(same, Refusal::Unauthorized, Bug::AnyCapabilityPrepares)?;
+    let is_same_capability = permit.capability.id() == *capability;
+    require(is_same_capability, Refusal::Unauthorized, Bug::AnyCapabilityPrepares)?;
     fence(state, Act::Intent(live))?;
     one_step_per_entry(state, digest)?;
     check_still_authorised(state, live)?;
@@ -49,8 +50,8 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
     Ok((vec![Event::Prepared(id, transaction)], Accepted::Prepared(id)))
 }
 
-/// The same capability gets the first outcome. Another capability is refused, because this intent
-/// is already spent.
+/// Answers a PREPARE for an intent that already has the transaction `id`. The same capability gets the first outcome.
+/// Another capability is refused, because this intent is already spent.
 fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
     if PositiveAuthorityTransactionV1::id_of(capability) == id {
         Ok((Vec::new(), Accepted::Prepared(id)))
@@ -90,8 +91,8 @@ fn check_expected(state: &Authority, intent: &SovereignActionIntentV1) -> Result
     check_payload(state, governance, proposer, &intent.payload)
 }
 
-/// Checks that no other transaction holds the resource. An expired, fenced or lapsed transaction
-/// holds nothing.
+/// Checks that no other transaction holds the resource. A transaction holds nothing once it has expired, a stop or a
+/// new epoch has voided it, or its effect has passed its deadline unclaimed.
 fn check_reservation(
     state: &Authority,
     intent: &SovereignActionIntentV1,
@@ -108,8 +109,11 @@ fn check_reservation(
     }
 }
 
-/// Under an evidence rule, a lowering does not wait for a rise, and no change waits for one that has lost its evidence.
-/// The first activation voids the other change.
+/// Whether a change of the organism may ignore the reservation of the transaction `holder`.
+///
+/// This is possible only under an evidence rule, in two cases. First, `intent` lowers a mode or a grant, while the
+/// holder rests on measured evidence or waits for a later activation time: a lowering must not wait for a rise. Second,
+/// the holder has lost its evidence. The change that is activated first voids the other.
 fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &TransactionId) -> bool {
     let governance =
         state.governance.as_ref().filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
@@ -139,14 +143,15 @@ fn check_budget(state: &Authority, governance: &Governance, intent: &SovereignAc
         return Ok(());
     };
     let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
-    let preparing = state
+    let prepared_count = state
         .prepared_transactions()
         .filter(|(id, t, _)| t.transaction.applicable_grant_id == intent.applicable_grant_id && holds(state, id))
         .count() as u64;
-    let within_budget = preparing < grant.left(state.clock.state_time);
+    let within_budget = prepared_count < grant.left(state.clock.state_time);
     require(within_budget, Refusal::BudgetExceeded, Bug::BudgetIgnored)
 }
 
+/// Builds the transaction record that PREPARE stores.
 fn compose(
     state: &Authority,
     governance: &Governance,
@@ -226,7 +231,7 @@ fn revalidate(
     ensure(unchanged, Refusal::EpochFenced)
 }
 
-/// The authority in force, for audits long after this entry.
+/// Returns the mode, epochs, grants and time that are in force. A marker records them for audits long after this entry.
 pub(super) fn snapshot(state: &Authority, governance: &Governance) -> AuthorizationSnapshotV1 {
     AuthorizationSnapshotV1 {
         active_mode: governance.epoch.active_mode,

@@ -1,4 +1,4 @@
-//! The withdrawal of an intent.
+//! Decides the command `Withdraw`, with which a proposer takes back an intent that is not committed yet.
 
 use redlatch_types::Refusal;
 use redlatch_types::event::{Accepted, Event};
@@ -22,6 +22,7 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>)
     if intent.intent.proposer_subject_id != subject.subject_id {
         return Err(Refusal::Unauthorized);
     }
+    // An intent is in use if it has collected the approvals on which a committed landing relies.
     if !is_open(state, &intent.stage) || state.is_in_use(digest) {
         return Err(Refusal::WrongState);
     }

@@ -1,8 +1,9 @@
 //! A software authenticator for development and tests.
 //!
-//! It answers like a browser with a security key. The caller supplies the private key. It shows
-//! nothing and verifies no person, although its answers say `user verified`. Only a development
-//! organism may accept that. Production enrols keys that never leave their hardware.
+//! It stands in for a person's passkey, and answers a WebAuthn challenge like a browser with a security key. Its signed
+//! answer is an *assertion*. The caller supplies the private key. The authenticator shows nothing and verifies no
+//! person, although its answers say `user verified`. Only a development organism may accept that. Production enrols
+//! keys that never leave their hardware.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,9 +13,9 @@ use redlatch_types::{Bytes, Digest, SigningKey, SubjectId};
 
 use crate::webauthn::{Assertion, BadCredentialKey, CredentialKey};
 
-/// User present and user verified.
+/// The flags "user present" and "user verified" in the authenticator's data.
 const PRESENT_AND_VERIFIED: u8 = 0x05;
-/// A new credential follows the fixed part of the data.
+/// The flag that says that a new credential follows the fixed part of the authenticator's data.
 const ATTESTED: u8 = 0x40;
 
 /// A credential with its private key. Both kinds of signature are deterministic.

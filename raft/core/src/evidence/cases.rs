@@ -1,6 +1,14 @@
-//! Counts cases: one fold over the events, which runners, tools and audits share.
+//! Computes the track records of agents and reviewers, by reading the journal's events in order. Runners, tools and
+//! audits all use this code. The journal's state itself keeps no cases.
 //!
-//! The fold measures at the leaf of each request. So no party chooses a range, and all readers get the same bytes.
+//! A *case* is an action that persons have decided. It is an *error* if it was declined, rolled back or marked as
+//! wrong.
+//! A *cohort* selects one subject's cases by action, risk and resource, and each pair of an action and a set of
+//! resources is a *part* of it. A *spec* gives the numbers that a subject must reach. A reviewer *seals* its verdict
+//! before persons answer, and reveals it afterwards. A *position* is the index of a leaf.
+//!
+//! A *measurement* holds a cohort's counts at exactly the leaf that requests it. So no party chooses a range of leaves,
+//! and all readers get the same bytes.
 
 mod setbacks;
 
@@ -51,7 +59,7 @@ struct Action {
     /// Position of its first error.
     #[n(10)]
     error: Option<u64>,
-    /// The verdicts that were hidden from the persons. `None` until the reviewer shows it.
+    /// The verdict of each reviewer whose verdict was hidden from the persons. `None` until the reviewer reveals it.
     #[n(11)]
     verdicts: BTreeMap<SubjectId, Option<ReviewVerdict>>,
 }
@@ -88,23 +96,25 @@ pub struct Standing {
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct Cases {
-    /// In the order of their decisions.
+    /// All actions, in the order of their decisions.
     #[n(0)]
     actions: Vec<Action>,
+    /// The index in `actions` for each intent.
     #[n(1)]
     by_intent: BTreeMap<IntentDigest, usize>,
-    /// Position of the leaf that has ratified each spec. That of a genesis is missing.
+    /// Position of the leaf that has put each role's spec into force. A spec from the genesis has no entry.
     #[n(2)]
     ratified: BTreeMap<CaseRole, u64>,
+    /// Position of each agent's last demotion.
     #[n(3)]
     demoted: BTreeMap<SubjectId, u64>,
-    /// The commit of each verdict that is still sealed.
+    /// The judged commit of each verdict that is still sealed, by reviewer and intent.
     #[n(4)]
     sealed: BTreeMap<(SubjectId, IntentDigest), Bytes>,
-    /// The commits on which persons could read a reviewer's verdict.
+    /// Each reviewer and commit for which persons could read the verdict. A later verdict on that commit is no case.
     #[n(5)]
     shown: BTreeSet<(SubjectId, Bytes)>,
-    /// The answer to the last request, by the digest of its cohort.
+    /// The correct measurement for each cohort's last request, by the digest of the cohort.
     #[n(6)]
     answers: BTreeMap<Digest, MeasurementV1>,
     /// How many measurements of runners were computed again.
@@ -131,10 +141,9 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Takes the next leaf, from the genesis on.
+    /// Applies the next leaf, and returns its event. The first leaf must be the genesis.
     ///
-    /// # Errors
-    /// [`NotCanonical`] if the bytes are no event. Nothing has changed then.
+    /// # Errors [`NotCanonical`] if the bytes are not an event. Nothing has changed then.
     pub fn take(&mut self, leaf: &[u8]) -> Result<Event, NotCanonical> {
         let event = Event::from_canonical(leaf)?;
         self.cases.follow(&self.state, &event);
@@ -147,30 +156,29 @@ impl Ledger {
         self.state.log.frontier.size()
     }
 
-    /// The bytes from which the same build can continue.
+    /// Encodes the ledger, so that the same build can later continue from this leaf.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.to_canonical()
     }
 
     /// Decodes the bytes of [`Ledger::to_bytes`].
     ///
-    /// # Errors
-    /// [`NotCanonical`] if the bytes are no ledger.
+    /// # Errors [`NotCanonical`] if the bytes are not a ledger.
     pub fn from_bytes(bytes: &[u8]) -> Result<Ledger, NotCanonical> {
         Ledger::from_canonical(bytes)
     }
 }
 
 impl Cases {
-    /// Takes the next event. `before` is the state that does not contain it yet.
+    /// Updates the cases with the next event. `before` is the state before that event.
     pub fn follow(&mut self, before: &State, event: &Event) {
         let state = &before.authority;
         let position = before.log.frontier.size();
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
-                let old = state.evidence_rule().map(|rule| rule.spec(*role));
-                let new = next.evidence_optional.as_deref().map(|rule| rule.spec(*role));
-                if old != new && !Bug::SpecFollowsCases.planted() {
+                let old_spec = state.evidence_rule().map(|rule| rule.spec(*role));
+                let new_spec = next.evidence_optional.as_deref().map(|rule| rule.spec(*role));
+                if old_spec != new_spec && !Bug::SpecFollowsCases.planted() {
                     self.ratified.insert(*role, position);
                 }
             }
@@ -184,10 +192,11 @@ impl Cases {
         self.follow_setbacks(state, position, event);
     }
 
-    /// Records the decision, effect or error of an action. `None` is only an early return, and no error.
+    /// Records the decision, effect or error of an action. `None` is only an early return, not a failure.
     fn follow_action(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
         match event {
-            // One decline counts until persons approve, so an agent cannot hide it by a withdrawal.
+            // A single decline is an error at once, so an agent cannot hide it by withdrawing the intent. If persons
+            // approve the intent after all, the `Authorized` arm clears the error.
             Event::DeclineRecorded(intent, ..) => self.decided(state, position, intent)?.record_error(position),
             Event::Queue(it, _) => {
                 let (intent, _) = it.sent_back()?;
@@ -206,6 +215,7 @@ impl Cases {
             }
             Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
             Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(position),
+            // A review in a mission's run is not sealed, so persons can read it.
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
                     && let MissionActV1::Run(_, act) = MissionCommandV1::from_canonical(&origin.payload.0).ok()?.act
@@ -228,7 +238,7 @@ impl Cases {
         Some(())
     }
 
-    /// Records what a client has signed about evidence. `None` is only an early return, and no error.
+    /// Records what a client has signed about evidence. `None` is only an early return, not a failure.
     fn follow_act(&mut self, before: &State, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
         let state = &before.authority;
         let position = before.log.frontier.size();
@@ -279,7 +289,8 @@ impl Cases {
         self.actions.get_mut(*self.by_intent.get(intent)?)
     }
 
-    /// The action of an intent. Adds it at its first decision or decline.
+    /// Returns the action of an intent, and adds it if this is the intent's first decision or decline. `None` for the
+    /// landing of a drill, which is never a case.
     fn decided(&mut self, state: &Authority, position: u64, digest: &IntentDigest) -> Option<&mut Action> {
         if state.is_drill(digest) {
             return None;
@@ -289,13 +300,15 @@ impl Cases {
         }
         let intent = &state.intents.get(digest)?.intent;
         let constitution = &state.governance.as_ref()?.constitution;
-        // Reviewers seal their verdicts on the review of a change.
+        // This intent may use the approvals that an earlier intent, its review, has collected. Reviewers have sealed
+        // their verdicts on that review, so both intents share one action.
         if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
             self.decided(state, position, &review)?;
             self.by_intent.insert(*digest, *self.by_intent.get(&review)?);
             return self.action(digest);
         }
-        let head = match (intent.payload.land(), &intent.request_optional) {
+        // The queue may build several commits for one landing request. They all count as the requested commit.
+        let requested_commit = match (intent.payload.land(), &intent.request_optional) {
             (Some(land), Some(request)) => Some(candidate_digest(&land.resource.repository, &request.head)),
             _ => None,
         };
@@ -303,7 +316,7 @@ impl Cases {
             .blocks
             .iter()
             .filter_map(|it| constitution.block(&intent.payload.land()?.resource.repository, &it.scope.name));
-        let hidden = state.evidence_rule()?.reviewers.iter().filter_map(|reviewer| {
+        let hidden_verdicts = state.evidence_rule()?.reviewers.iter().filter_map(|reviewer| {
             let commit = self.sealed.get(&(reviewer.clone(), *digest))?;
             let is_hidden = !self.shown.contains(&(reviewer.clone(), commit.clone()));
             (is_hidden || Bug::VerdictShownEarly.planted()).then(|| (reviewer.clone(), None))
@@ -317,21 +330,22 @@ impl Cases {
             candidate: if Bug::CommitCountsTwice.planted() {
                 digest.0
             } else {
-                head.unwrap_or_else(|| intent.payload.candidate_digest())
+                requested_commit.unwrap_or_else(|| intent.payload.candidate_digest())
             },
             is_by_persons: intent.required_authority_variant == AuthorityVariant::Human,
             is_high_risk: blocks.any(|it| it.risk_optional == Some(RiskClass::High)),
             is_approved: false,
             done_at: None,
             error: None,
-            verdicts: hidden.collect(),
+            verdicts: hidden_verdicts.collect(),
         };
         self.by_intent.insert(*digest, self.actions.len());
         self.actions.push(action);
         self.actions.last_mut()
     }
 
-    /// The measurement that answers a request. `None` before its leaf, and after the next request for the cohort.
+    /// The measurement that answers a request. `None` if the request's leaf has not been read yet, or if a later
+    /// request for the cohort has replaced it.
     pub fn answer(&self, cohort: &Digest, request: EventId) -> Option<&MeasurementV1> {
         self.answers.get(cohort).filter(|it| it.request_id == request)
     }
@@ -348,37 +362,39 @@ impl Cases {
         cohort.parts().map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now)).collect()
     }
 
-    /// One action for each commit in the range: its first error, or else its first effect.
+    /// Selects the actions that count for one part of a cohort. Each commit counts once: with its first action that is
+    /// an error, or else with its first action that took effect.
     fn distinct(&self, cohort: &CohortV1, (class, scope): (ActionClass, &ResourceScope)) -> Vec<&Action> {
         let first_leaf = self.first_leaf(cohort);
-        let is_own = |it: &Action| match cohort.role {
+        let belongs_to_subject = |it: &Action| match cohort.role {
             CaseRole::Agent => it.agent == cohort.subject_id,
             CaseRole::Reviewer => it.verdicts.contains_key(&cohort.subject_id),
         };
-        // A new spec leaves the tiers as they are. So an action from before it can still become a recent error.
+        // A new spec restarts the cases, but agents keep their tiers. So an agent's action from before the spec still
+        // counts as a recent error, if the error is found after the spec. Only a demotion excludes older actions.
         let oldest = match cohort.role {
             CaseRole::Agent => self.demoted.get(&cohort.subject_id).copied().unwrap_or(0),
             CaseRole::Reviewer => first_leaf,
         };
-        let is_error = |it: &Action| it.error.is_some_and(|at| at >= first_leaf) && it.position >= oldest;
+        let counts_as_error = |it: &Action| it.error.is_some_and(|at| at >= first_leaf) && it.position >= oldest;
         let mut distinct: BTreeMap<Digest, &Action> = BTreeMap::new();
         for it in &self.actions {
             let is_covered =
                 it.class == class && cohort.risk_domains.contains(&it.risk) && it.resource.covered_by(scope);
-            if is_covered && is_own(it) && it.done_at.or(it.error).is_some() {
+            if is_covered && belongs_to_subject(it) && it.done_at.or(it.error).is_some() {
                 let kept = distinct.entry(it.candidate).or_insert(it);
-                if is_error(it) && !is_error(kept) {
+                if counts_as_error(it) && !counts_as_error(kept) {
                     *kept = it;
                 }
             }
         }
         // A violation of scope or budget voids the earlier good cases, and keeps the errors.
         let first_good = first_leaf.max(self.setbacks.violated_at(cohort));
-        distinct.into_values().filter(|it| it.position >= first_good || is_error(it)).collect()
+        distinct.into_values().filter(|it| it.position >= first_good || counts_as_error(it)).collect()
     }
 
-    /// The agents that act alone and have too many errors, each with their number, and those with a setback, each with 1.
-    /// Runners report these to the sentinel.
+    /// Returns the agents that must be demoted, which runners report to the sentinel. An agent at tier A3 or above with
+    /// too many errors maps to the number of its recent errors. Any other agent with a due `Setback` maps to 1.
     pub fn demotions(&self, state: &Authority) -> BTreeMap<SubjectId, u64> {
         let now = state.clock.state_time;
         let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
@@ -407,8 +423,9 @@ impl Cases {
         for agent in agents {
             let name = &agent.subject_id;
             let has_grant = |realm| grants().any(|it| it.grant.subject_id == *name && it.grant.reaches_into(realm));
-            let others = agent.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
-            cohorts.extend(others.map(|it| (CohortV1::of_landings(name, CaseRole::Agent, it), None)));
+            let realms_without_grant =
+                agent.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
+            cohorts.extend(realms_without_grant.map(|it| (CohortV1::of_landings(name, CaseRole::Agent, it), None)));
         }
         let mut standings = Vec::new();
         for (cohort, grant) in &cohorts {
@@ -432,6 +449,9 @@ impl Cases {
     }
 }
 
+/// Counts the actions of one part of a cohort. An agent's latest actions all count as `recent`. Only an action that
+/// persons have decided, from `first_leaf` on, can be a case. It is `pending` until it is an error, or has outlasted
+/// the spec's reversal window.
 fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> CaseCountsV1 {
     let mut counts = CaseCountsV1::default();
     let recent_max = RECENT_ACTIONS.max(spec.cases_min.saturating_mul(2));
@@ -444,18 +464,19 @@ fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &M
             counts.recent += 1;
             counts.recent_errors += u64::from(is_error);
         }
-        let has_stood = it.done_at.is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
+        let has_outlasted_window = it.done_at.is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
             || Bug::WindowIgnored.planted();
         let is_approval = match it.verdicts.get(&cohort.subject_id).copied().flatten() {
             _ if is_agent => Some(it.is_approved),
             Some(verdict) => Some(verdict == ReviewVerdict::Approve),
-            // A verdict that stays sealed counts only against its reviewer.
+            // The reviewer has not revealed its verdict. On a bad action that counts as a wrong approval. On a good
+            // action the case stays pending.
             None => (is_error && !Bug::UnopenedSealFlatters.planted()).then_some(true),
         };
         if !it.is_by_persons || it.position < first_leaf {
             continue;
         }
-        let is_settled = is_error || has_stood;
+        let is_settled = is_error || has_outlasted_window;
         match is_approval.filter(|_| is_settled) {
             None => counts.pending += 1,
             Some(is_approval) => {

@@ -1,4 +1,8 @@
-//! What runners and reviewers have to do for evidence. This follows from the state and decides nothing.
+//! Lists the jobs with which runners and reviewers produce evidence. A node derives them from its state when such a
+//! service asks for work. This file decides nothing.
+//!
+//! A runner *measures* a track record, builds a release, or runs a *gate*, which is a named test of the release. A
+//! reviewer judges a release. It also *seals* a verdict on a landing before persons answer, and reveals it afterwards.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{ActorKind, ClientIdentityV1};
@@ -11,13 +15,14 @@ use crate::scope::Act;
 /// One job of a runner or reviewer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum EvidenceJob {
-    /// Answer a request: the digest of its cohort, and its event id.
+    /// Answer a request for a measurement. Holds the digest of the cohort (the cases to count), and the request's event
+    /// id.
     #[n(1)]
     Measure(#[n(0)] Digest, #[n(1)] EventId),
     /// Judge this landing, and seal the verdict.
     #[n(2)]
     Seal(#[n(0)] IntentDigest),
-    /// Show the verdict on this landing.
+    /// Reveal the sealed verdict on this landing.
     #[n(3)]
     Reveal(#[n(0)] IntentDigest),
     /// Run this gate of this mission's release.
@@ -32,7 +37,8 @@ pub enum EvidenceJob {
 }
 
 impl EvidenceJob {
-    /// The id under which a subject gets the job. All subjects share the jobs of a release.
+    /// The id under which a subject gets the job. A job of a release has the same id for all subjects, because they
+    /// share it. Any other job has its own id for each subject.
     pub fn id(&self, subject: &SubjectId) -> Digest {
         let is_shared = matches!(self, EvidenceJob::Gate(..) | EvidenceJob::Review(_) | EvidenceJob::Build(..));
         Digest::of(&(self.clone(), (!is_shared).then(|| subject.clone())).to_canonical())
@@ -46,8 +52,9 @@ impl Authority {
         let name = &subject.subject_id;
         let requests = evidence.measurings.iter().filter(|(_, it)| check_measurer(self, subject, it).is_ok());
         let mut jobs = Vec::from_iter(requests.map(|(cohort, it)| EvidenceJob::Measure(*cohort, it.request_id)));
-        let decided = evidence.seals.keys().filter(|(it, intent)| it == name && !is_undecided(self, intent));
-        jobs.extend(decided.map(|(_, it)| EvidenceJob::Reveal(*it)));
+        let seals_to_reveal =
+            evidence.seals.keys().filter(|(reviewer, intent)| reviewer == name && !is_undecided(self, intent));
+        jobs.extend(seals_to_reveal.map(|(_, it)| EvidenceJob::Reveal(*it)));
         jobs.extend(self.release_job(subject));
         let builds = evidence.builds.iter().filter(|(_, it)| {
             check_builder(self, subject, it).is_ok()
@@ -55,7 +62,8 @@ impl Authority {
         });
         jobs.extend(builds.map(|(order, it)| EvidenceJob::Build(*order, it.builders.len() as u64)));
         if self.evidence_rule().is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name)) {
-            // The scope of a mission says which providers may see its code, and its own reviews are not hidden.
+            // The landings of missions get no sealed verdicts. A mission's scope limits which providers may see its
+            // code, and persons can read the mission's own reviews.
             let open = self.unfinished_intents().filter(|(digest, it)| {
                 it.intent.mission_id_optional.is_none() && check_sealer(self, subject, digest).is_ok()
             });
@@ -64,18 +72,19 @@ impl Authority {
         jobs
     }
 
-    /// Whether the release in the slot waits for the review of this subject.
+    /// Whether the open release, whose mission holds the slot, waits for the review of this subject.
     pub(crate) fn reviews_release(&self, subject: &ClientIdentityV1) -> bool {
         matches!(self.release_job(subject), Some(EvidenceJob::Review(_)))
     }
 
-    /// The gates run in their order, and the review follows. Nothing runs after a failure, or under a stop.
+    /// Returns the next job of the open release, if this subject may do it. The gates run in their order, and the
+    /// review follows. Nothing runs after a failure, or under a stop.
     fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
         let candidate = self.open_candidate()?;
         let mission = candidate.mission;
         let terms = &candidate.manifest.terms;
         let missing = candidate.check_passed().err()?;
-        let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
+        let (job, kind, listed_subjects) = if let Missing::GateNotRun(gate) = missing {
             (EvidenceJob::Gate(mission, gate), ActorKind::Runner, &terms.runners)
         } else if missing == Missing::ReviewNotRun {
             let live = self.mission(mission)?;
@@ -88,7 +97,9 @@ impl Authority {
         };
         let is_stopped = self.mission_stopped_by(mission).is_some()
             || self.stop_of(Act::Mission(mission, &subject.subject_id)).is_some();
-        (!is_stopped && listed.contains(&subject.subject_id) && check_attester(self, subject, kind, candidate).is_ok())
-            .then_some(job)
+        (!is_stopped
+            && listed_subjects.contains(&subject.subject_id)
+            && check_attester(self, subject, kind, candidate).is_ok())
+        .then_some(job)
     }
 }

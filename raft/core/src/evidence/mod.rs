@@ -3,7 +3,7 @@
 //! - `cases` counts cases from the leaves, which it replays. `decide` does not use it: the state keeps no cases.
 //! - `jobs` says what runners and reviewers have to do.
 //!
-//! The rules that `decide` and `evolve` apply are below both, in `evidence_rules`.
+//! Both modules build on `evidence_rules`, which has the rules that `decide` and `evolve` apply.
 
 mod cases;
 mod jobs;

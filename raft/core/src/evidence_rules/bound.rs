@@ -1,20 +1,27 @@
-//! The one-sided 95% upper bound of an error rate (Clopper and Pearson), in integers so that all replicas agree.
+//! The statistics of a track record: whether counts of cases and errors meet a *spec*, the numbers that the evidence
+//! rule demands.
+//!
+//! The *upper bound* is the highest error rate that fits the observed errors with 95% confidence (one-sided, after
+//! Clopper and Pearson). It is computed in integers, so that all replicas agree. Rates are in parts per million (ppm).
+//! A *trial* is a case in which the subject could have erred. A *weight* is a probability times a common factor.
 
 use redlatch_types::limits::CASES_MAX;
 use redlatch_types::records::{CaseCountsV1, CaseRole, MILLION, MetricSpecV1};
 
-/// The weight of the observed number of errors. The other binomial terms are relative to it.
+/// The weight of exactly the observed number of errors. The weights of all other numbers are relative to it.
 const UNIT: u128 = 1 << 52;
-/// A weight so small that it can stand for each of the remaining, smaller ones.
+/// Once a weight is this small, the sum stops early, and uses that weight in place of each remaining, smaller weight.
 const NEGLIGIBLE: u128 = 1 << 12;
-/// 95% to 5%.
+/// The ratio of 95% to 5%.
 const ODDS: u128 = 19;
 
-/// Whether so few errors have a probability below 5% at the rate `ppm`. Every rounding is towards `false`.
+/// Whether the upper bound of the error rate is below `ppm`. That is so if, at a true rate of `ppm`, at most `errors`
+/// errors in `trials` trials would have a probability below 5%. Every rounding favours the answer `false`.
 fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
     // The binomial distribution: `k` errors in `n` trials, with the rates `p` and `q = 1 - p` in ppm.
     let [k, n, p] = [errors, trials.min(CASES_MAX), ppm].map(u128::from);
     let q = u128::from(MILLION.saturating_sub(ppm));
+    // The second condition says that the observed rate `k / n` is already at least `ppm`.
     if q == 0 || n * p <= k * (p + q) {
         return false;
     }
@@ -42,7 +49,8 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
     more > ODDS * at_most
 }
 
-/// The first number for which a monotonic condition holds, or else `last`.
+/// Finds by binary search the smallest number below `last` for which `holds` is true, or else returns `last`. Once
+/// `holds` is true for a number, it must be true for all larger numbers.
 fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
     let mut low = 0;
     let mut high = last;
@@ -62,22 +70,22 @@ pub fn upper_bound_ppm(errors: u64, trials: u64) -> u64 {
     first_with(MILLION, |ppm| is_below(errors, trials, ppm))
 }
 
-/// A rate for people, such as `4.8703%` or `5%`.
+/// Formats a rate for people, such as `4.8703%` or `5%`.
 pub fn percent(ppm: u64) -> String {
     let text = format!("{}.{:04}", ppm / 10_000, ppm % 10_000);
     format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// What counts lack to meet a spec, if no further error happens.
+/// What a track record still needs to meet a spec, assuming that no further error happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Shortfall {
-    /// So many cases.
+    /// This many more cases.
     #[error("{} more {} without an error", .0, noun(*.0, "case"))]
     Cases(u64),
-    /// So many approvals.
+    /// This many more approvals.
     #[error("{} more {} without an error", .0, noun(*.0, "approval"))]
     Approvals(u64),
-    /// So many cases of high risk.
+    /// This many more cases of high risk.
     #[error("{} more {} in a block of high risk", .0, noun(*.0, "case"))]
     HighRisk(u64),
     /// The latest actions have too many errors.
@@ -94,10 +102,12 @@ pub(crate) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) ->
     counts.recent_errors > 0 && !is_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
 }
 
-/// What the counts lack. Empty if they meet the spec.
+/// Returns everything that `counts` still needs to meet the spec. Empty if the spec is met.
 pub fn shortfall(spec: &MetricSpecV1, role: CaseRole, counts: &CaseCountsV1) -> Vec<Shortfall> {
-    let needed = first_with(CASES_MAX + 1, |it| is_below(counts.errors, it, spec.error_ppm_max));
-    let trials = needed.saturating_sub(counts.trials(role).min(CASES_MAX));
+    // The number of trials at which the errors so far would be within the spec's bound.
+    let trials_needed = first_with(CASES_MAX + 1, |it| is_below(counts.errors, it, spec.error_ppm_max));
+    // Each of the following numbers says how many more are needed.
+    let trials = trials_needed.saturating_sub(counts.trials(role).min(CASES_MAX));
     let cases = spec.cases_min.saturating_sub(counts.cases);
     let approvals = spec.approvals_min.max(1).saturating_sub(counts.approvals).max(trials);
     let (cases, approvals) = match role {

@@ -1,4 +1,8 @@
-//! Runners build a release, one after the other, and all sign the same manifest.
+//! The rules by which runners build a release. `decide.rs` and `evolve.rs` call them.
+//!
+//! An agent sends an *order* to build. The *terms* of the release say which runners may build it, and how many must.
+//! These runners build it one after the other, and must all sign the same manifest. The agent then proposes the
+//! release's mission with that manifest. The *authors* of a release are that mission's proposer and its agent.
 //!
 //! ```text
 //!   agent: OrderBuild ─▶ first runner: Build(manifest) ─▶ next runner: the same ─▶ agent: the mission of that manifest
@@ -16,17 +20,20 @@ use crate::authority::Authority;
 use crate::authority::evidence::ReleaseBuild;
 use crate::guard::{ensure, governance};
 
+/// Whether the subject is a runner that the terms list, and that may work in the release's repository.
 fn is_listed(runner: &ClientIdentityV1, terms: &ReleaseTermsV1) -> bool {
     runner.actor_kind == ActorKind::Runner
         && terms.runners.contains(&runner.subject_id)
         && runner.scopes.contains(&terms.branch.repository)
 }
 
+/// Whether the new `order` of `agent` replaces `build`. An agent has at most one build for each release.
 fn is_replaced(build: &ReleaseBuild, agent: &SubjectId, order: &BuildOrderV1) -> bool {
     build.agent == *agent && build.order.terms.name == order.terms.name
 }
 
-/// No person has confirmed a mission yet, so runners run only a command that the evidence rule has.
+/// Checks an order to build. Its terms must be in the evidence rule. No person has confirmed a mission yet, so runners
+/// may run only a command that persons have approved as a part of that rule.
 pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &BuildOrderV1) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let terms = &order.terms;
@@ -37,19 +44,20 @@ pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &B
     ensure(order.validate().is_ok() && terms.build_optional.is_some(), Refusal::Incomplete)?;
     ensure(terms.has_specs_known_at(governance.feature_level), Refusal::Incomplete)?;
     ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
-    // The agent is both authors: it will propose the mission, and work on it.
+    // The agent is passed twice, because it will both propose the mission and work on it.
     check_release_terms(governance, terms, [name, name])?;
     let runners = terms.runners.iter().filter_map(|it| governance.enrolled(it)).filter(|it| is_listed(it, terms));
     let persons = BTreeSet::from_iter(runners.map(|it| it.person()).filter(|it| *it != agent.person()));
     ensure(persons.len() as u64 >= terms.builders(), Refusal::SelfAuthorization)?;
-    let kept = &state.evidence.builds;
-    ensure(!kept.contains_key(&order.digest()), Refusal::AlreadySpent)?;
+    let builds = &state.evidence.builds;
+    ensure(!builds.contains_key(&order.digest()), Refusal::AlreadySpent)?;
     ensure(
-        kept.values().filter(|it| !is_replaced(it, name, order)).count() < RELEASE_BUILDS_MAX,
+        builds.values().filter(|it| !is_replaced(it, name, order)).count() < RELEASE_BUILDS_MAX,
         Refusal::LimitExceeded,
     )
 }
 
+/// Stores an accepted order, in place of the agent's earlier build of the same release.
 pub(super) fn ordered(state: &mut Authority, agent: SubjectId, order: &BuildOrderV1) {
     state.evidence.builds.retain(|_, it| !is_replaced(it, &agent, order));
     let expires_at = state.clock.state_time.saturating_add(RELEASE_BUILD_TTL_MS);
@@ -68,7 +76,8 @@ pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentityV1, build:
     )
 }
 
-/// Checks a runner's answer to an order: a manifest, or else a failure.
+/// Checks a runner's answer to an order. `built` is its manifest, or `None` if the build has failed. A manifest must
+/// equal that of the first runner.
 pub(super) fn check_answer(
     state: &Authority,
     runner: &ClientIdentityV1,
@@ -78,18 +87,19 @@ pub(super) fn check_answer(
     let build = state.evidence.builds.get(order).ok_or(Refusal::Expired)?;
     check_builder(state, runner, build)?;
     ensure(built.is_none_or(|it| it.validate().is_ok()), Refusal::Incomplete)?;
-    if let (Some(first), Some(own)) = (&build.manifest, built) {
-        ensure(first == own, Refusal::CandidateMismatch)?;
+    if let (Some(first), Some(reported)) = (&build.manifest, built) {
+        ensure(first == reported, Refusal::CandidateMismatch)?;
     }
     Ok(())
 }
 
-/// The complete build of exactly this manifest.
+/// Returns the build in which enough runners have signed exactly this manifest.
 pub(super) fn build_of<'a>(state: &'a Authority, manifest: &ManifestV1) -> Option<&'a ReleaseBuild> {
     state.evidence.builds.get(&manifest.order().digest()).filter(|it| it.built() == Some(manifest))
 }
 
-/// Refuses the mission of a candidate that runners must build, unless they have built it for these authors.
+/// Checks a new mission for a release. If the terms demand a build by runners, that build must be complete, and both
+/// `authors` must be the agent that has ordered it.
 pub(crate) fn check_built(state: &Authority, manifest: &ManifestV1, authors: [&SubjectId; 2]) -> Result<(), Refusal> {
     let is_built =
         || build_of(state, manifest).is_some_and(|build| authors.into_iter().all(|author| *author == build.agent));

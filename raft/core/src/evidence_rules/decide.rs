@@ -1,4 +1,9 @@
-//! Checks changes of the rule, and what clients sign about evidence.
+//! Checks changes of the evidence rule, and decides the commands (*acts*) that clients send about evidence.
+//!
+//! - A client requests a *measurement* of a *cohort*, which selects one subject's cases. Two runners answer.
+//! - A person *marks* an action as wrong, which makes it an error.
+//! - A reviewer *seals* a verdict on a landing before persons answer, and reveals it after their decision.
+//! - Runners and reviewers *attest* a release: they report the results of its gates and of its review.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX};
@@ -24,7 +29,7 @@ impl EnvelopeFields for EvidenceActV1 {
     }
 }
 
-/// The next constitution, with another evidence rule or with none.
+/// Returns the next constitution, in which `rule` is the evidence rule. `None` for `rule` removes the evidence rule.
 pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) -> Result<ConstitutionV1, Refusal> {
     ensure(governance.evidence_rule() != rule, Refusal::WrongState)?;
     ensure(rule.is_some() || !governance.kernel.evidence_rule_required, Refusal::KernelFloor)?;
@@ -38,13 +43,18 @@ pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) 
 }
 
 fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[SubjectId]) -> Result<(), Refusal> {
-    let are = |names: &[SubjectId], kind| {
+    let all_have_kind = |names: &[SubjectId], kind| {
         names.iter().all(|name| governance.enrolled(name).is_some_and(|it| it.actor_kind == kind))
     };
-    ensure(are(runners, ActorKind::Runner) && are(reviewers, ActorKind::Agent), Refusal::Unauthorized)
+    ensure(
+        all_have_kind(runners, ActorKind::Runner) && all_have_kind(reviewers, ActorKind::Agent),
+        Refusal::Unauthorized,
+    )
 }
 
-/// Refuses the mission of a release that could never be promoted. `authors` are its proposer and its agent.
+/// Refuses the mission of a release that could never be promoted. An evidence rule, if there is one, must have the
+/// terms.
+/// They must list a runner and a reviewer that are independent of the `authors`: the mission's proposer and its agent.
 pub(crate) fn check_release_terms(
     governance: &Governance,
     terms: &ReleaseTermsV1,
@@ -60,7 +70,7 @@ pub(crate) fn check_release_terms(
     Ok(())
 }
 
-/// Decides an act. No RED prevents a mark or the showing of a verdict.
+/// Decides an act about evidence. Even during a stop, a person can mark an action, and a reviewer can reveal a verdict.
 pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>) -> Decision {
     let caller = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
@@ -104,7 +114,7 @@ fn rule(state: &Authority) -> Result<&EvidenceRuleV1, Refusal> {
     state.evidence_rule().ok_or(Refusal::WrongState)
 }
 
-/// Whether a subject belongs to another person than each of `others`.
+/// Whether `subject` is independent of `others`: none of them belongs to the same person as `subject`.
 pub(super) fn is_apart<'a>(
     governance: &Governance,
     subject: &ClientIdentityV1,
@@ -119,7 +129,9 @@ fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(),
     ensure(is_free, Refusal::Frozen)
 }
 
-/// A request replaces the open one, so only a subject that can use the answer may send it.
+/// Checks a request for a measurement. It replaces any open request for the same cohort, so only a subject that can use
+/// the answer may send it. That is a subject with the scope `organism` or, for a reviewer's cohort, the agent of the
+/// open release.
 fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1) -> Result<(), Refusal> {
     rule(state)?;
     let release = state.open_candidate().and_then(|it| state.mission(it.mission));
@@ -133,12 +145,13 @@ fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1
         CaseRole::Reviewer => governance.reviewer_cohorts().contains(cohort),
     };
     ensure(is_known, Refusal::StaleScope)?;
-    let kept = &state.evidence.measurings;
-    let has_room = kept.len() < MEASUREMENTS_MAX || kept.contains_key(&cohort.digest());
+    let measurings = &state.evidence.measurings;
+    let has_room = measurings.len() < MEASUREMENTS_MAX || measurings.contains_key(&cohort.digest());
     ensure(has_room && (1..=COHORT_PARTS_MAX).contains(&cohort.parts().count()), Refusal::LimitExceeded)
 }
 
-/// Checks that a runner may answer a request. The two runners and the measured subject belong to three persons.
+/// Checks that a runner may answer a request. The two runners and the measured subject must belong to three different
+/// persons.
 pub(crate) fn check_measurer(
     state: &Authority,
     runner: &ClientIdentityV1,
@@ -152,17 +165,19 @@ pub(crate) fn check_measurer(
     check_not_stopped(state, runner)
 }
 
-fn check_measurement(state: &Authority, runner: &ClientIdentityV1, it: &MeasurementV1) -> Result<(), Refusal> {
-    let measuring = state.evidence.measurings.get(&it.cohort.digest()).ok_or(Refusal::Expired)?;
+/// Checks that a measurement answers the open request for its cohort. The journal cannot check the counts themselves.
+fn check_measurement(state: &Authority, runner: &ClientIdentityV1, measurement: &MeasurementV1) -> Result<(), Refusal> {
+    let measuring = state.evidence.measurings.get(&measurement.cohort.digest()).ok_or(Refusal::Expired)?;
     check_measurer(state, runner, measuring)?;
-    let is_answer = it.request_id == measuring.request_id
-        && it.expires_at == measuring.expires_at
-        && it.spec_digest == rule(state)?.spec(it.cohort.role).digest()
-        && it.counts.len() == it.cohort.parts().count();
+    let is_answer = measurement.request_id == measuring.request_id
+        && measurement.expires_at == measuring.expires_at
+        && measurement.spec_digest == rule(state)?.spec(measurement.cohort.role).digest()
+        && measurement.counts.len() == measurement.cohort.parts().count();
     require(is_answer, Refusal::StaleScope, Bug::AnyRangeMeasured)
 }
 
-/// The state forgets an action after a day. A later mark counts only if the leaves have that action of that agent.
+/// Checks a person's mark that an action of `agent` was wrong. The state forgets an action after a day, so a mark on an
+/// unknown intent is accepted. Runners count such a mark only if the leaves have that action of that agent.
 fn check_mark(
     state: &Authority,
     caller: &ClientIdentityV1,
@@ -182,7 +197,8 @@ pub(crate) fn is_undecided(state: &Authority, intent: &IntentDigest) -> bool {
     state.intents.get(intent).is_some_and(|it| it.stage == IntentStage::Frozen)
 }
 
-/// Checks that a reviewer may seal a verdict on this intent: a landing that persons decide, and have not answered.
+/// Checks that a reviewer may seal a verdict on this intent: a landing that persons decide, and that no person has
+/// answered yet.
 pub(crate) fn check_sealer(
     state: &Authority,
     reviewer: &ClientIdentityV1,
@@ -198,8 +214,8 @@ pub(crate) fn check_sealer(
         Refusal::Unauthorized,
     )?;
     ensure(is_apart(governance(state)?, reviewer, [&intent.caller_subject_id]), Refusal::SelfAuthorization)?;
-    let is_first = is_undecided(state, digest) && state.answers_of(*digest).next().is_none();
-    require(is_first, Refusal::WrongState, Bug::VerdictSealedLate)?;
+    let is_unanswered = is_undecided(state, digest) && state.answers_of(*digest).next().is_none();
+    require(is_unanswered, Refusal::WrongState, Bug::VerdictSealedLate)?;
     let seals = &state.evidence.seals;
     ensure(!seals.contains_key(&(name.clone(), *digest)), Refusal::AlreadySpent)?;
     ensure(seals.keys().filter(|(it, _)| it == name).count() < SEALS_PER_REVIEWER_MAX, Refusal::LimitExceeded)?;
@@ -207,7 +223,8 @@ pub(crate) fn check_sealer(
     stop.map_or(Ok(()), Err)
 }
 
-/// Checks that a runner or reviewer is independent of the release's authors.
+/// Checks that a runner or reviewer may report on a release. It must be of this `kind`, have the release's repository
+/// as a scope, not be stopped, and be independent of the mission's proposer and agents.
 pub(crate) fn check_attester(
     state: &Authority,
     signer: &ClientIdentityV1,

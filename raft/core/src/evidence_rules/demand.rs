@@ -1,4 +1,10 @@
-//! The evidence that an action needs. The journal looks for it at the freeze, and again at every later step.
+//! Finds the evidence that an action needs. The journal looks for it at the freeze, and again at every later step.
+//!
+//! A higher tier or mode needs *measurements*: counts of cases and errors on which two runners agree. Each measurement
+//! is about a *cohort*, which selects one subject's cases, and must meet the numbers in the evidence rule's *spec*.
+//!
+//! The promotion of a release needs its *candidate*: the built files, with the results of their gates and their review.
+//! A candidate is *open* while its mission holds the slot. A higher mode can need a candidate too.
 
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{
@@ -17,10 +23,10 @@ use crate::planted::Bug;
 /// The evidence that an action lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
-    /// No measurement of this subject counts.
+    /// This subject has no unexpired measurement on which two runners agree.
     #[error("{0} has no current measurement on which two runners agree")]
     Measurement(SubjectId),
-    /// The measurement of this subject is too weak in this part.
+    /// The measurement of this subject misses the spec. The text names the action and the resources that fall short.
     #[error("{0} needs {2} for {1}")]
     Cases(SubjectId, String, Shortfall),
     /// The grant of this subject has delegates.
@@ -35,7 +41,7 @@ pub enum Missing {
     /// No reviewer can be measured.
     #[error("this needs a calibrated reviewer, and the evidence rule lists none for it")]
     Reviewer,
-    /// The effect is no promotion of an open release.
+    /// The effect concerns a release, but is not the promotion of the open candidate.
     #[error("only the open mission of a release promotes it: run redlatch release new")]
     Release,
     /// The rule has other terms for this release, or the release has no candidate.
@@ -56,7 +62,7 @@ pub enum Missing {
     /// The review has no result.
     #[error("no reviewer has answered")]
     ReviewNotRun,
-    /// Stable needs canary.
+    /// The candidate must be in the channel canary before it is promoted to stable.
     #[error("the candidate is not in canary")]
     Canary,
     /// A rollback has voided the candidate.
@@ -65,7 +71,7 @@ pub enum Missing {
     /// Anyone can push to the release's branch.
     #[error("the branch of the release is not protected, so no commit counts as landed there")]
     Protection,
-    /// No release of the rule has a candidate that counts.
+    /// No release of the rule has a candidate that is open or released, and still trusted.
     #[error("FULL_AUTONOMY needs a release of the evidence rule that has passed its gates: run redlatch release new")]
     TestedRelease,
     /// No stop has undone an effect, or that stop is not reset.
@@ -73,7 +79,7 @@ pub enum Missing {
         "FULL_AUTONOMY needs a drill: undo a landing with redlatch red raise --verb rollback, and then reset the stop"
     )]
     Drill,
-    /// The same from feature level 11 on, where every higher mode needs that proof.
+    /// Like `Drill`, but from feature level 11 on, where every higher mode needs a proven rollback.
     #[error(
         "a higher mode needs a proven rollback: an operator runs redlatch red drill, and persons approve its reset"
     )]
@@ -110,12 +116,15 @@ impl Missing {
     }
 }
 
-/// One of these cohorts must meet its spec. Without any cohort, the second part says what is missing.
+/// One requirement for measurements: at least one of the cohorts must meet its spec. The `Missing` value is the error
+/// to report if the list of cohorts is empty.
 type Demand = (Vec<CohortV1>, Missing);
 
+/// Demands the cases of a grant's holder. A grant with delegates can never meet this demand, because the holder's cases
+/// prove nothing about them.
 fn demand_of(grant: &AutonomyGrantV1) -> Demand {
-    let is_own = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
-    let cohorts = if is_own { vec![CohortV1::of_grant(grant)] } else { Vec::new() };
+    let has_no_delegates = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
+    let cohorts = if has_no_delegates { vec![CohortV1::of_grant(grant)] } else { Vec::new() };
     (cohorts, Missing::Delegates(grant.subject_id.clone()))
 }
 
@@ -130,10 +139,12 @@ impl Governance {
         cohorts.collect()
     }
 
+    /// Whether the evidence rule lists a release with exactly these terms. Without a rule, all terms are permitted.
     pub(super) fn permits_release(&self, terms: &ReleaseTermsV1) -> bool {
         self.evidence_rule().is_none_or(|it| it.releases.contains(terms)) || Bug::ReleasePicksItsGates.planted()
     }
 
+    /// The mode that the action activates, if it is higher than the active mode.
     fn higher_mode(&self, payload: &ActionPayload) -> Option<Mode> {
         let ActionPayload::ModeActivate(it) = payload else {
             return None;
@@ -148,7 +159,8 @@ impl Governance {
                 if matches!(**it, GrantPayload::Demote(..) | GrantPayload::Revoke(_)))
     }
 
-    /// Whether a worker gets another attempt without a person. Under a rule, the autonomous modes require A2 for that.
+    /// Whether a worker gets another attempt without a person. Under an evidence rule and in an autonomous mode, the
+    /// worker needs a grant at tier A2 or above for that.
     pub(crate) fn may_retry(&self, worker: &SubjectId, branch: &GitRef, now: u64) -> bool {
         let mode = self.epoch.active_mode;
         let resource = ResourceRef::GitRef(branch.clone());
@@ -166,10 +178,13 @@ impl Governance {
             || Bug::RetriesBelowA2.planted()
     }
 
-    /// Persons renew and restore a grant below A3 without cases, because they still decide each of its actions.
+    /// Returns the demands of a change of grants. A promotion needs the grant's cases from the lowest measured tier on.
+    /// A renewal or restoration needs them from A3 on. Below A3 it needs none, because persons still decide each of the
+    /// grant's actions.
     fn grant_demands(&self, change: &GrantPayload, by_persons: bool) -> Vec<Demand> {
         let lowest = self.lowest_measured_tier(by_persons);
-        let kept = |id: &GrantId, tier: Option<Tier>| {
+        // `tier` is the tier after a restoration. It is `None` for a renewal, which keeps the grant's tier.
+        let demand_from_a3 = |id: &GrantId, tier: Option<Tier>| {
             let grant = &self.grants.get(id)?.grant;
             (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted()).then(|| demand_of(grant))
         };
@@ -177,15 +192,17 @@ impl Governance {
             GrantPayload::Promote(it) if it.grant.max_tier >= lowest && !Bug::PromotedUnmeasured.planted() => {
                 vec![demand_of(&it.grant)]
             }
-            GrantPayload::Renew(it) => Vec::from_iter(kept(&it.grant_id, None)),
+            GrantPayload::Renew(it) => Vec::from_iter(demand_from_a3(&it.grant_id, None)),
             GrantPayload::Restore(restoration) => {
-                restoration.grants.iter().filter_map(|it| kept(&it.grant_id, Some(it.tier))).collect()
+                restoration.grants.iter().filter_map(|it| demand_from_a3(&it.grant_id, Some(it.tier))).collect()
             }
             GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
 
-    /// A mode needs the cases of every grant that it would let act alone, and of at least one grant.
+    /// Returns the demands of a higher mode. It needs the cases of each of its grants at A3 or above, which would then
+    /// act alone. If it has no such grant, the cases of any one of its grants suffice. FULL_AUTONOMY also needs a
+    /// reviewer.
     fn mode_demands(&self, mode: Mode, now: u64) -> Vec<Demand> {
         let grants = self.grants.values().map(|it| &it.grant).filter(|it| it.mode == mode && now < it.expires_at);
         let mut demands = Vec::from_iter(grants.clone().filter(|it| it.max_tier >= Tier::A3).map(demand_of));
@@ -204,6 +221,8 @@ impl Authority {
         self.governance.as_ref()?.higher_mode(payload)
     }
 
+    /// Returns the demands of an action: a change of grants, a higher mode, or a release that persons do not decide.
+    /// Such a release needs the cases of one of the reviewers that have judged it. Empty without an evidence rule.
     fn demands(&self, payload: &ActionPayload, by_persons: bool, higher_mode: Option<Mode>) -> Vec<Demand> {
         let Some(governance) = self.governance.as_ref().filter(|it| it.evidence_rule().is_some()) else {
             return Vec::new();
@@ -242,15 +261,17 @@ impl Authority {
 
     /// The current measurement on which two runners agree.
     pub(super) fn agreed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
-        let kept = &self.evidence.measurings;
-        let measuring =
-            kept.get(&cohort.digest()).or_else(|| kept.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
+        let measurings = &self.evidence.measurings;
+        let measuring = measurings
+            .get(&cohort.digest())
+            .or_else(|| measurings.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
         let agreed = measuring
             .and_then(|it| it.agreed.as_ref())
             .filter(|it| self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted());
         agreed.ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))
     }
 
+    /// The agreed measurement of a cohort, if it meets the spec for each of the cohort's actions and sets of resources.
     fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
         let measurement = self.agreed_measurement(cohort)?;
         let rule = self.evidence_rule().ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
@@ -265,13 +286,15 @@ impl Authority {
         Ok(measurement)
     }
 
-    /// The candidate that an effect promotes. Refuses every other effect on the channels of a release.
+    /// Returns the candidate that an effect promotes, or `None` if the effect needs no candidate. Refuses every other
+    /// effect on a channel of the open release and, under an evidence rule, on any release.
     fn promoted_candidate(&self, payload: &ActionPayload) -> Result<Option<&Candidate>, Missing> {
         let ResourceRef::External(resource) = payload.resource() else {
             return Ok(None);
         };
         let open = self.open_candidate().and_then(|it| Some((it, it.manifest.terms.channel_of(&resource)?)));
         let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open) else {
+            // The effect is not a promotion of the open candidate.
             let is_release =
                 payload.class() == ActionClass::ReleasePromote || resource.path.as_str().starts_with(RELEASES);
             let is_guarded = open.is_some() || (is_release && self.evidence_rule().is_some());
@@ -287,24 +310,29 @@ impl Authority {
         if is_due || Bug::StableBeforeCanary.planted() { Ok(Some(candidate)) } else { Err(Missing::Canary) }
     }
 
-    /// The candidate on which a higher mode rests. If the kernel requires the rule, FULL_AUTONOMY always needs one, and a
-    /// drill. That candidate must be open, or released by signers that are still trusted.
+    /// Returns the candidate that a higher mode needs, or `None` if the mode needs no candidate.
+    ///
+    /// Usually a mode needs a candidate only if the evidence rule names a release for that. But if the kernel requires
+    /// the rule, FULL_AUTONOMY always needs a candidate, and a proven rollback too. That candidate must be open, or
+    /// have been released by signers that are still trusted.
     pub(super) fn candidate_for_mode(
         &self,
         governance: &Governance,
         mode: Mode,
     ) -> Result<Option<&Candidate>, Missing> {
-        let kept = &self.evidence.candidates;
-        let named = governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref());
+        let candidates = &self.evidence.candidates;
+        let required_release = governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref());
         if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
-            return named.map(|name| kept.get(name).ok_or_else(|| Missing::Terms(name.clone()))).transpose();
+            return required_release
+                .map(|name| candidates.get(name).ok_or_else(|| Missing::Terms(name.clone())))
+                .transpose();
         }
         if !self.has_proven_rollback() {
             return Err(if self.needs_drill() { Missing::Rollback } else { Missing::Drill });
         }
         let open = self.open_candidate().map(|it| it.mission);
-        let usable = kept.values().filter(|it| {
-            named.is_none_or(|name| *name == it.manifest.terms.name)
+        let usable = candidates.values().filter(|it| {
+            required_release.is_none_or(|name| *name == it.manifest.terms.name)
                 && governance.permits_release(&it.manifest.terms)
                 && (it.is_released() || open == Some(it.mission))
                 && !it.is_distrusted
@@ -313,9 +341,14 @@ impl Authority {
         usable.max_by_key(|it| (it.check_passed().is_ok(), it.mission)).map(Some).ok_or(Missing::TestedRelease)
     }
 
-    /// Checks that a candidate has the rule's terms, has landed and has passed.
-    pub(super) fn check_candidate(&self, governance: &Governance, it: Option<&Candidate>) -> Result<(), Missing> {
-        let Some(candidate) = it else {
+    /// Checks that a candidate has the rule's terms, that its commit has landed, and that it has passed its gates and
+    /// its review. Accepts `None`, which means that the action needs no candidate.
+    pub(super) fn check_candidate(
+        &self,
+        governance: &Governance,
+        candidate: Option<&Candidate>,
+    ) -> Result<(), Missing> {
+        let Some(candidate) = candidate else {
             return Ok(());
         };
         let terms = &candidate.manifest.terms;
@@ -326,7 +359,7 @@ impl Authority {
         candidate.check_passed()
     }
 
-    /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.
+    /// The evidence that the journal has for an action. `None` if the action neither gives autonomy nor is a release.
     ///
     /// # Errors
     /// [`Missing`] names the first evidence that the action lacks.
@@ -334,7 +367,8 @@ impl Authority {
         self.find_evidence(payload, by_persons, self.higher_mode(payload))
     }
 
-    /// The evidence that a rise to this mode would lack first, whichever mode is in force.
+    /// Returns the first evidence that a rise to this mode would lack, even if this mode or a higher one is already in
+    /// force. `None` if nothing is missing.
     pub fn lack_of_mode(&self, mode: Mode) -> Option<Missing> {
         let rise = ModePayload {
             mode,
@@ -346,6 +380,8 @@ impl Authority {
         self.find_evidence(&ActionPayload::ModeActivate(rise), by_persons, Some(mode)).err()
     }
 
+    /// Collects the candidate and the measurements that an action needs. `higher_mode` is the mode to which the action
+    /// rises, if it does.
     fn find_evidence(
         &self,
         payload: &ActionPayload,
@@ -386,6 +422,8 @@ impl Authority {
     }
 }
 
+/// Returns the evidence for an action, or refuses the action. The promotion of a release must also belong to the
+/// mission that holds the slot, and that mission's current step must be for the promoted channel.
 fn check(
     state: &Authority,
     payload: &ActionPayload,
@@ -396,13 +434,14 @@ fn check(
     if payload.class().is_external() && measured.as_ref().is_some_and(|it| it.manifest_optional.is_some()) {
         let number = mission.and_then(MissionId::number);
         ensure(number == state.mission_in_slot(), Refusal::UnknownMission)?;
-        let step = number.and_then(|it| state.mission(it)?.current_contract()?.landing_optional);
-        require(step == Some(payload.resource().id()), Refusal::StaleScope, Bug::StableBeforeCanary)?;
+        let resource_of_step = number.and_then(|it| state.mission(it)?.current_contract()?.landing_optional);
+        require(resource_of_step == Some(payload.resource().id()), Refusal::StaleScope, Bug::StableBeforeCanary)?;
     }
     Ok(measured)
 }
 
-/// The evidence that the intent of a proposal freezes. Also refuses a higher mode that does not wait for its delay.
+/// Checks the evidence for a proposal, and returns it so that FREEZE stores it in the intent. Also refuses a higher
+/// mode that would begin before the rule's delay has passed, or after the intent has expired.
 pub(crate) fn check_proposal(
     state: &Authority,
     proposal: &ProposalV1,

@@ -1,7 +1,9 @@
-//! The proof that a rollback works, and the drill that gives this proof at no cost to an agent.
+//! The proof that a rollback works, which a higher mode needs. A drill gives this proof without harming any agent's
+//! track record.
 //!
 //! Any stop whose rollbacks have all succeeded is a proof. A *drill* is an operator's landing on [`DRILL_BRANCH`] that
-//! persons decide. From [`TEAM_LEVEL`] on it is no case, and its rollback is no error and no refusal of work.
+//! persons decide. From [`TEAM_LEVEL`] on, that landing does not count as a case, and its rollback counts neither as an
+//! error nor as refused work.
 
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::TEAM_LEVEL;
@@ -13,7 +15,8 @@ use crate::authority::Authority;
 pub const DRILL_BRANCH: &str = "refs/heads/redlatch-drill";
 
 impl Authority {
-    /// Whether a live intent is the landing of a drill. The branch alone is not enough, so an agent's landing never is.
+    /// Whether a live intent is the landing of a drill. An operator must have proposed it, so an agent's landing on the
+    /// drill's branch is never a drill.
     pub fn is_drill(&self, digest: &IntentDigest) -> bool {
         let (Some(live), Some(governance)) = (self.intents.get(digest), &self.governance) else {
             return false;

@@ -1,6 +1,11 @@
-//! Applies acts about evidence, and voids the evidence that other events make stale.
+//! Keeps the state's evidence up to date. `evolve` calls `recorded` for a client's act about evidence. It calls
+//! `follow` for every event, which voids the evidence that the event makes stale.
 //!
-//! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
+//! The evidence consists of measurements, sealed verdicts, builds and release candidates. A *measurement* is a count of
+//! one subject's cases and errors, and a `Measuring` holds the request for it with the runners' answers. An *error* is
+//! an action that was declined, rolled back or marked as wrong.
+//!
+//! Functions return `Option<()>` only to leave early with `?`. There, `None` is not a failure.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS, TEAM_LEVEL};
@@ -23,28 +28,30 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Orig
     match act {
         EvidenceActV1::Request(cohort) => {
             let expires_at = state.evidence_rule()?.spec(cohort.role).expiry(state.clock.state_time);
-            let kept = &mut state.evidence.measurings;
+            let measurings = &mut state.evidence.measurings;
+            // An earlier agreed measurement stays valid while the new request is open.
             let measuring = Measuring {
                 cohort: cohort.clone(),
                 request_id: origin.event_id,
                 expires_at,
                 reports: Vec::new(),
-                agreed: kept.remove(&cohort.digest()).and_then(|it| it.agreed),
+                agreed: measurings.remove(&cohort.digest()).and_then(|it| it.agreed),
             };
-            kept.insert(cohort.digest(), measuring);
+            measurings.insert(cohort.digest(), measuring);
         }
         EvidenceActV1::Measure(it) => {
             let measuring = state.evidence.measurings.get_mut(&it.cohort.digest())?;
             let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
             let agrees = measuring.reports.first().map(is_same);
-            // The first report alone decides nothing. A second one agrees with it, or voids the measurement.
+            // `agrees` is `None` for the first report, which alone decides nothing. An equal second report makes the
+            // measurement agreed. A different second report voids the agreed measurement.
             let agrees = if Bug::OneRunnerSuffices.planted() { Some(true) } else { agrees };
             if let Some(agrees) = agrees {
                 measuring.agreed = agrees.then(|| (**it).clone());
             }
             measuring.reports.push((signer, origin.payload_digest));
         }
-        EvidenceActV1::MarkWrong(_, agent, _) => erred(state, agent, None),
+        EvidenceActV1::MarkWrong(_, agent, _) => record_error(state, agent, None),
         EvidenceActV1::Seal(intent, seal) => {
             let expires_at = state.intents.get(intent)?.intent.expires_at.saturating_add(SEAL_TTL_MS);
             state.evidence.seals.insert((signer, *intent), (*seal, expires_at));
@@ -69,7 +76,11 @@ fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
     state.evidence.candidates.values_mut().find(|it| it.mission == mission)
 }
 
-/// The agent that loses an earned tier by this event, and its cases with it. A reset alone takes neither.
+/// Returns the agent that this event demotes from an earned tier, which is a tier above A1. That agent loses its cases
+/// too.
+///
+/// A revocation counts only while a stop is being carried out. A reset does not count, because persons can restore the
+/// tier afterwards.
 pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
     let highest = |it: &AutonomyGrantV1| it.restorable_tier_optional.unwrap_or(it.max_tier);
     let (id, tier) = if let Event::GrantDemoted(id, new) = event {
@@ -85,7 +96,7 @@ pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a Su
     (highest(old) > tier.max(Tier::A1) && !Bug::DemotionKeepsCases.planted()).then_some(&old.subject_id)
 }
 
-/// Updates the evidence, before the event changes anything else.
+/// Updates the evidence for an event. `evolve` calls this before the event changes anything else in the state.
 pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
     let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
     match event {
@@ -96,16 +107,16 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
         }
         Event::DeclineRecorded(intent, ..) => {
             let agent = agent_of(intent)?;
-            erred(state, &agent, Some(*intent));
+            record_error(state, &agent, Some(*intent));
         }
         Event::Queue(it, _) => {
             let (intent, _) = it.sent_back()?;
-            erred(state, &state.request(&it.request_id)?.agent.clone(), Some(intent));
+            record_error(state, &state.request(&it.request_id)?.agent.clone(), Some(intent));
         }
         Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
         Event::RollbackOrdered(order) => {
             let agent = agent_of(&order.intent_digest)?;
-            erred(state, &agent, None);
+            record_error(state, &agent, None);
             for candidate in state.evidence.candidates.values_mut() {
                 candidate.promoted.retain(|_, it| *it != order.intent_digest);
             }
@@ -127,7 +138,8 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             }
         }
         Event::RootActed(_, Some(_), _) => {
-            // The act may have replaced a part of the stop path.
+            // This act freezes everything. It may have replaced a part of the stop path, so rollbacks must be proven
+            // again.
             state.evidence.drill = None;
             distrust(state, |_| true);
         }
@@ -144,6 +156,8 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
     Some(())
 }
 
+/// Drops what a changed evidence rule makes stale: all measurements, and the builds whose terms the rule lacks. If the
+/// rule is removed, the grants' canaries end too.
 fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<()> {
     if !Bug::SpecFollowsCases.planted() {
         state.evidence.measurings.clear();
@@ -155,7 +169,8 @@ fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<
     Some(())
 }
 
-/// Counts a stop as a drill when an executor reports its last rollback, of an effect that had really happened.
+/// Called when an executor reports `done` for the transaction `id`. If that is the last open rollback of a stop, and it
+/// undoes an effect that had really happened, the stop becomes the proof that rollbacks work (`evidence.drill`).
 fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
     if state.feature_level() < TEAM_LEVEL && !state.governance.as_ref()?.kernel.evidence_rule_required {
         return None;
@@ -170,9 +185,11 @@ fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
     Some(())
 }
 
-/// Voids the measurements that an error would change, and closes the agent's canaries. Only for a decline does the
-/// state still know the reviewers.
-fn erred(state: &mut Authority, agent: &SubjectId, declined: Option<IntentDigest>) {
+/// Handles a new error of `agent`. Voids the measurements that the error would change, and closes the agent's canaries.
+///
+/// `declined` is the intent if the error is a decline. The state then still has the sealed verdicts on that intent, so
+/// only those reviewers lose their measurements. For any other error, all reviewers lose them.
+fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<IntentDigest>) {
     if Bug::LateErrorHidden.planted() {
         return;
     }
@@ -189,7 +206,8 @@ fn erred(state: &mut Authority, agent: &SubjectId, declined: Option<IntentDigest
     }
 }
 
-/// Forgets what these signers have said in favour of something. Failures and objections stay.
+/// Voids the evidence of the signers for which `is_suspect` is true: measurements, builds, passed gates and approvals.
+/// Their failed gates and objections stay. A released candidate keeps its results, and is marked as distrusted instead.
 fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if Bug::StoppedSignerCounts.planted() {
         return;
@@ -210,6 +228,8 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     }
 }
 
+/// Updates the evidence for an event of a mission. A violation voids the agent's measurements. When the mission of a
+/// release opens, its candidate is stored. When a promotion takes effect, the candidate records the channel.
 fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     if let Some((agent, _)) = super::violation(state, event) {
         state.evidence.measurings.retain(|_, it| it.cohort.role != CaseRole::Agent || it.cohort.subject_id != *agent);
@@ -219,13 +239,13 @@ fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
         let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);
         let builders = build::build_of(state, &manifest).map(|it| it.builders.clone()).unwrap_or_default();
         state.evidence.builds.remove(&manifest.order().digest());
-        let kept = &mut state.evidence.candidates;
+        let candidates = &mut state.evidence.candidates;
         let name = manifest.terms.name.clone();
-        if kept.len() >= RELEASES_MAX && !kept.contains_key(&name) {
-            let oldest = kept.values().map(|it| it.mission).min()?;
-            kept.retain(|_, it| it.mission != oldest);
+        if candidates.len() >= RELEASES_MAX && !candidates.contains_key(&name) {
+            let oldest = candidates.values().map(|it| it.mission).min()?;
+            candidates.retain(|_, it| it.mission != oldest);
         }
-        kept.insert(name, Candidate { is_undone, builders, ..Candidate::new(event.mission, manifest) });
+        candidates.insert(name, Candidate { is_undone, builders, ..Candidate::new(event.mission, manifest) });
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;

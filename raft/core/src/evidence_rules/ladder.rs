@@ -9,8 +9,12 @@
 //!   A5     the reviewer and proofs of FULL_AUTONOMY        Setback::Drift, Setback::Quorum
 //! ```
 //!
-//! Only a promotion passes a gate. A renewal and a restoration need the grant's cases as before, so raising the
-//! feature level takes no tier away.
+//! Here a *gate* is the evidence that a promotion to a tier needs. A *cohort* selects one subject's cases, and a *spec*
+//! gives the numbers that they must reach. `demand.rs` enforces the gates, and `evidence/cases/setbacks.rs` finds the
+//! causes of demotions in the events.
+//!
+//! Only a promotion must pass the gates. A renewal and a restoration need just the grant's cases, as they do below
+//! level 11. So raising the feature level takes no tier away.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::SubjectId;
@@ -24,19 +28,20 @@ use redlatch_types::records::{
 use super::{Missing, shortfall};
 use crate::authority::{Authority, Governance};
 
-/// A fact that lowers an agent by one tier, if the agent has at least [`Setback::tier`]. Ascending by that tier.
+/// A fact that lowers an agent by one tier, if the agent has at least [`Setback::tier`]. The variants are sorted by
+/// that tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
 pub enum Setback {
-    /// Its own service has reported a change outside the paths of a run.
+    /// The agent's own service has reported a change outside the paths of a run.
     #[n(1)]
     #[error("its run has changed a file outside the permitted paths")]
     Scope,
-    /// Its own service has reported a cost above both its reservation and the mission's budget.
+    /// The agent's own service has reported a cost above both its reservation and the mission's budget.
     #[n(2)]
     #[error("its program has spent more than its reservation and the mission's budget")]
     Budget,
-    /// An action that needs A4 had its effect, and was an error.
+    /// An action that needs tier A4 or above took effect, and turned out to be an error.
     #[n(3)]
     #[error("one of its releases or changes of the organism was wrong")]
     Incident,
@@ -44,7 +49,7 @@ pub enum Setback {
     #[n(4)]
     #[error("two stops have rolled back its actions within 30 days")]
     Rollbacks,
-    /// Its latest actions miss half of the spec's error bound.
+    /// The upper bound of the agent's recent error rate is not below half of the spec's limit.
     #[n(5)]
     #[error("the bound of its latest error rate is above half of the limit")]
     Drift,
@@ -65,7 +70,8 @@ impl Setback {
     }
 }
 
-/// Cases that a tier needs besides those of its own grant. One of the cohorts must meet the spec for the action.
+/// A track record that a tier demands in addition to the cases of the promoted grant. At least one of the cohorts must
+/// meet the spec for the action.
 struct Record {
     cohorts: Vec<CohortV1>,
     action: ActionClass,
@@ -74,7 +80,7 @@ struct Record {
     absent: Missing,
 }
 
-/// Everything that one part of a cohort lacks.
+/// Returns everything that `counts` lacks for one *part* of a cohort: one action on one set of resources.
 fn lacks_of_part(
     cohort: &CohortV1,
     (action, scope): (ActionClass, &ResourceScope),
@@ -87,7 +93,8 @@ fn lacks_of_part(
 }
 
 impl Record {
-    /// Passes if these counts meet the spec on one set of resources.
+    /// Passes if the cohort meets the spec for this record's action on at least one set of resources. `counts` has one
+    /// element for each part of the cohort.
     fn check(&self, cohort: &CohortV1, counts: &[CaseCountsV1]) -> Result<(), Missing> {
         let parts = cohort.parts().zip(counts).filter(|((action, _), _)| *action == self.action);
         let results =
@@ -112,21 +119,23 @@ impl Governance {
         if by_persons || self.ladder_rule().is_none() { Tier::A2 } else { Tier::A1 }
     }
 
-    /// The mode whose release and drill a tier needs.
+    /// Returns the mode whose proofs, a tested release and a proven rollback, a promotion to this tier needs too. That
+    /// is FULL_AUTONOMY for A5, and `None` for all other tiers.
     fn mode_of_tier(&self, tier: Tier) -> Option<Mode> {
         (tier == Tier::A5 && self.ladder_rule().is_some()).then_some(Mode::FullAutonomy)
     }
 
-    /// The mode whose release and drill a promotion needs.
+    /// Like `mode_of_tier`, for the tier to which an action promotes a grant. `None` if the action is not a promotion.
     pub(super) fn mode_of_promotion(&self, payload: &ActionPayload) -> Option<Mode> {
         self.mode_of_tier(promoted(payload)?.max_tier)
     }
 
+    /// Returns the further track records that a promotion of `agent` to `tier` needs, including those of lower tiers.
     fn records_of_tier(&self, agent: &SubjectId, tier: Tier) -> Vec<Record> {
         let Some(rule) = self.ladder_rule() else {
             return Vec::new();
         };
-        let own = |action, high_risk_min| {
+        let record_of_agent = |action, high_risk_min| {
             let grants = self.grants.values().map(|it| &it.grant).filter(|it| {
                 it.subject_id == *agent && it.action_classes.contains(&action) && it.delegate_subject_ids.is_empty()
             });
@@ -147,9 +156,10 @@ impl Governance {
             absent: Missing::Reviewer,
         };
         let gates = [
-            (Tier::A4, own(ActionClass::ReleasePromote, 0)),
-            // Blocks of high risk are the architecture. The agent needs as many cases there as a reviewer.
-            (Tier::A4, own(ActionClass::Land, rule.reviewer_spec.high_risk_min.max(1))),
+            (Tier::A4, record_of_agent(ActionClass::ReleasePromote, 0)),
+            // Landings in blocks of high risk show the agent's record with the architecture. It needs as many such
+            // cases as a reviewer does, and at least one.
+            (Tier::A4, record_of_agent(ActionClass::Land, rule.reviewer_spec.high_risk_min.max(1))),
             (Tier::A5, reviewer),
         ];
         gates.into_iter().filter(|(from, _)| *from <= tier).map(|(_, it)| it).collect()
@@ -194,7 +204,8 @@ impl Authority {
         Ok(())
     }
 
-    /// Everything that persons lack to promote a grant to `tier`, if runners would measure these counts.
+    /// Returns all evidence that is missing before persons can promote a grant to `tier`. It uses `counts` in place of
+    /// the runners' measurements, so that a tool can show the result before any measurement is requested.
     pub(crate) fn lacks_for_tier(
         &self,
         grant: &AutonomyGrantV1,
@@ -207,9 +218,9 @@ impl Authority {
         let mut lacks = Vec::new();
         let by_persons = true;
         if tier >= governance.lowest_measured_tier(by_persons) {
-            let own = CohortV1::of_grant(grant);
-            for (part, it) in own.parts().zip(counts(&own)) {
-                lacks.extend(lacks_of_part(&own, part, rule.spec(CaseRole::Agent), &it));
+            let cohort_of_grant = CohortV1::of_grant(grant);
+            for (part, it) in cohort_of_grant.parts().zip(counts(&cohort_of_grant)) {
+                lacks.extend(lacks_of_part(&cohort_of_grant, part, rule.spec(CaseRole::Agent), &it));
             }
             if !grant.delegate_subject_ids.is_empty() {
                 lacks.push(Missing::Delegates(grant.subject_id.clone()));
@@ -229,7 +240,8 @@ impl Authority {
     }
 }
 
-/// The violation of scope or budget that an agent's own service reports with this event. No other party can sign it.
+/// Returns the agent and its setback, if this event reports a violation: a change outside the permitted paths, or
+/// spending above both the reservation and the mission's budget. Only the agent's own service can sign such a report.
 pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventV1) -> Option<(&'a SubjectId, Setback)> {
     before.governance.as_ref()?.ladder_rule()?;
     let (MissionChange::Run(_, change), MissionBasis::Command(origin)) = (&event.change, &event.basis) else {

@@ -1,4 +1,7 @@
 //! Whether the value that a release gate has printed meets its metric. Runners and the journal share this rule.
+//!
+//! A gate's *metric* has either thresholds for a number, or a specification. With a specification, the gate runs a
+//! fixed set of test cases, the *corpus*, and prints how many of them were errors.
 
 use redlatch_types::Digest;
 use redlatch_types::limits::CASES_MAX;
@@ -9,7 +12,7 @@ use super::{Shortfall, percent, shortfall, upper_bound_ppm};
 /// Why a value does not meet its metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unmet {
-    /// The metric has thresholds, and the value is no number within them.
+    /// The metric has thresholds, and the value is not a number within them.
     #[error("the value is no number within the thresholds")]
     Threshold,
     /// The metric has a specification, and the value has another form.
@@ -18,7 +21,8 @@ pub enum Unmet {
     /// The command has measured another corpus.
     #[error("the command has measured another corpus")]
     Corpus,
-    /// The sample is too small, or has too many errors. The number is its upper bound in parts per million.
+    /// The sample is too small, or has too many errors. The number is the upper bound of its error rate, in parts per
+    /// million.
     #[error("the upper bound is {}, so the corpus needs {}", percent(*.0), .1)]
     Sample(u64, Shortfall),
 }
@@ -35,7 +39,7 @@ pub fn check_metric(metric: &GateMetricV1, value: &Text) -> Result<(), Unmet> {
     }
 }
 
-/// Judges the cases of a corpus like those of an agent.
+/// Checks the printed counts of errors and cases with the same statistics as an agent's track record.
 fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
     let (counts, corpus) = sample(value).ok_or(Unmet::Form)?;
     if corpus != spec.corpus {

@@ -1,13 +1,14 @@
 //! The journal's rules about evidence for grants, modes and releases. [`crate::evidence`] exports their public items.
 //!
-//! - `bound` compares counts with a spec.
+//! - `bound` compares counts of cases and errors with a *spec*, the numbers that the evidence rule demands.
 //! - `build` has the rules by which runners build a release.
-//! - `decide` checks the acts of clients, and `evolve` applies them. An error voids the measurements that lack it.
+//! - `decide` checks what clients send about evidence, and `evolve` applies it. `evolve` also voids a runner's count
+//!   (a *measurement*) when an action turns out to be an error that the count does not include.
 //! - `demand` finds the evidence that an action needs.
 //! - `metric` judges the value that a release gate has printed.
-//! - `ladder` has the gate of each tier, and the setbacks that take it away.
+//! - `ladder` says what a promotion to each tier needs, and which *setbacks* cost an agent a tier.
 //! - `drill` says when a rollback is proven, and which landing is a drill.
-//! - `release` judges the results of a candidate.
+//! - `release` judges the results of a release candidate.
 
 mod bound;
 mod build;
@@ -34,7 +35,8 @@ pub(crate) use ladder::violation;
 pub use metric::{Unmet, check_metric};
 pub use release::GateState;
 
-/// The events without a side effect on cases or evidence. A new event must be listed here, or be followed.
+/// A pattern for the events that have no side effect on cases or evidence. The `match` statements that use it have no
+/// catch-all arm, so a new kind of event must either be listed here or be handled there.
 macro_rules! without_side_effect {
     () => {
         Event::Bootstrapped(..)

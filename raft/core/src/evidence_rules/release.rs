@@ -1,4 +1,8 @@
-//! What a release candidate has passed. The journal and the offline check of a release share these rules.
+//! Checks and records the results of a release candidate, and says whether the candidate has passed. The journal and
+//! the offline check of a release share these rules.
+//!
+//! A result is a runner's build, a runner's receipt for a *gate* (a named test of the release's files), or a reviewer's
+//! verdict. The *terms* in the candidate's manifest list the gates, and the runners and reviewers that may report.
 
 use redlatch_types::records::{EvidenceActV1, ManifestV1, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
@@ -40,7 +44,8 @@ impl GateState {
 }
 
 impl Candidate {
-    /// Checks that an act is a first result for exactly this candidate, by a listed party.
+    /// Checks that an act is a result for exactly this candidate, by a party that the terms list. Each gate may be
+    /// reported once, and each builder and reviewer may answer once.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
         let terms = &self.manifest.terms;
         let digest = self.manifest.digest();
@@ -51,8 +56,8 @@ impl Candidate {
             ensure(terms.runners.contains(signer), Refusal::Unauthorized)?;
             return ensure(!self.builders.contains(signer), Refusal::AlreadySpent);
         }
-        if let EvidenceActV1::Review(mission, named, review) = act {
-            check_target((*mission, *named))?;
+        if let EvidenceActV1::Review(mission, manifest_digest, review) = act {
+            check_target((*mission, *manifest_digest))?;
             require(terms.reviewers.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
             ensure(!review.summary.as_str().trim().is_empty(), Refusal::Incomplete)?;
             ensure(terms.is_answered_by(review), Refusal::Incomplete)?;
@@ -64,7 +69,8 @@ impl Candidate {
         check_target((*mission, receipt.release_candidate_digest))?;
         require(terms.runners.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
         ensure(terms.required().any(|it| it == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
-        // Only a receipt that has passed must name the candidate's files and meet the metric.
+        // A passed receipt must name the candidate's files and meet the metric. A failed receipt, for which
+        // `receipt.check` returns an error, is exempt from both.
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
         require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
         let value = receipt.verdict_and_findings.metric_optional.as_ref();
@@ -105,8 +111,8 @@ impl Candidate {
 
     /// Checks that the build, the required gates and the review have passed.
     ///
-    /// # Errors
-    /// [`Missing`] names the first one that has not.
+    /// # Errors [`Missing`] names the first of them that has not passed, or says that a rollback has voided the
+    /// candidate.
     pub fn check_passed(&self) -> Result<(), Missing> {
         if self.is_undone {
             return Err(Missing::Undone);
@@ -128,8 +134,9 @@ impl Candidate {
         }
     }
 
-    /// Whether the final gate may be claimed: every gate has passed, including those that are not required, and the mode's
-    /// authority has ratified both promotions.
+    /// Whether the release may claim its *final gate*, the name under which tools report it as complete. Every gate
+    /// must have passed, including those that are not required. Both promotions, to canary and to stable, must have
+    /// been approved as the mode demands, and have taken effect.
     pub fn claims_final_gate(&self) -> bool {
         let is_complete =
             self.manifest.terms.gates.iter().all(|it| self.gate(&it.name) == GateState::Passed) && self.is_released();
@@ -138,15 +145,18 @@ impl Candidate {
 }
 
 impl Authority {
-    /// Checks what the journal knows against the claim that a release's commit has landed. Runners compare the history.
+    /// Refuses a release whose commit cannot count as landed, because its branch is not protected or a stop has undone
+    /// the commit. The journal does not know the branch's history, so runners check that the commit is in it.
     pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
         let branch = &manifest.terms.branch;
         if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
             return Err(Missing::Protection);
         }
-        // Until a rollback is done, the history of the branch does not show which commits it undoes.
-        let mut open = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
-        let is_undone = open.any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
+        // Until a rollback is done, the history of the branch does not show which commits it undoes. So an open
+        // rollback excludes every commit, except the old head to which it returns.
+        let mut open_rollbacks = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
+        let is_undone = open_rollbacks
+            .any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
             || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
         if is_undone { Err(Missing::Undone) } else { Ok(()) }
     }

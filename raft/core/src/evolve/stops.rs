@@ -1,4 +1,7 @@
 //! Applies the events of the stop path: the chain of REDs, latches, attempts, rollback orders and resets.
+//!
+//! Only `evolve` calls these functions. `state.outbox` records how far the journal has followed the sentinel's chain of
+//! REDs. An *attempt* is one try of the actuator to carry out a stop. A *ground* is a stop that awaits its reset.
 
 use redlatch_types::event::{ChainPlace, Ground};
 use redlatch_types::limits::SCOPE_LEVEL;
@@ -9,6 +12,7 @@ use crate::authority::{Attempt, Authority, Latch, LatchState, OutboxWatermark, R
 use crate::planted::Bug;
 use crate::{declined, heads, queue};
 
+/// Advances the chain to a RED that was latched early, and whose predecessors have arrived since.
 pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
     outbox.number = number;
     outbox.root = Some(root);
@@ -90,9 +94,12 @@ pub(super) fn latched(
     state.latches.insert(receipt.latch_epoch, latch);
 }
 
+/// Ends the stops that persons have reset.
 pub(super) fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
-    let subjects = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
-    for subject in subjects.flat_map(|it| it.subjects.keys()) {
+    // From `SCOPE_LEVEL` on, a subject that these stops have named is trusted only from this time. Its earlier receipts
+    // are void.
+    let governance = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
+    for subject in governance.flat_map(|it| it.subjects.keys()) {
         let scope = RedScope::Subject(subject.clone());
         if grounds.iter().filter_map(|id| state.grounds.get(id)).any(|ground| ground.scopes.contains(&scope)) {
             state.trusted_since.insert(subject.clone(), state.clock.state_time);

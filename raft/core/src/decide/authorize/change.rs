@@ -1,4 +1,7 @@
-//! The approval of a change decides an intent only if verifiers confirm that the intent lands that change.
+//! Checks the verifiers' confirmations that some decisions of persons need. `by_humans` calls this file.
+//!
+//! In the landing queue, persons can approve a change in a *review*: an intent that only collects approvals. Those
+//! approvals decide a later intent only if verifiers sign a *confirmation* that this intent lands the same change.
 //! Where paths have owners, verifiers also confirm that a landing names all its owners.
 
 use std::collections::BTreeSet;
@@ -11,7 +14,9 @@ use crate::authority::Governance;
 use crate::guard::{check_scope, ensure, require};
 use crate::planted::Bug;
 
-/// Refuses a review, and such a landing with fewer confirmations than a decision of the quorum has votes.
+/// Refuses to decide a review itself. A landing that uses a review's approvals, or whose repository has owned paths,
+/// needs confirmations from as many verifiers and failure domains as a decision of the quorum. Any other intent must
+/// come without confirmations.
 pub(super) fn check(
     governance: &Governance,
     intent: &SovereignActionIntentV1,

@@ -1,8 +1,11 @@
 //! HUMAN: persons decide, each by approving one challenge.
 //!
-//! A challenge binds the intent, the exact bytes that the person reads, the person and the
-//! organism. Its nonce is reserved while the challenge is open. The decision uses the nonce up. The
-//! nonce is free again when the challenge expires or the intent ends.
+//! A *challenge* is a record that the journal issues for one person to sign with a passkey. It binds the intent, the
+//! exact bytes that the person reads, the person and the organism. The person's *answer* is an approval or a decline,
+//! and the passkey's signature is its *assertion*. This file issues challenges, checks answers and counts approvals.
+//!
+//! A challenge's nonce is reserved while the challenge is open. The decision uses the nonce up. The nonce is free again
+//! when the challenge expires or the intent ends.
 
 use std::collections::BTreeSet;
 
@@ -25,9 +28,9 @@ use crate::planted::Bug;
 use crate::scope::Act;
 use crate::summary::summary;
 
-/// Issues a challenge to a person and reserves its nonce. Only a client of that person may ask.
-/// Otherwise other subjects could use up the few challenges that an intent may have for each
-/// person. From [`APPROVAL_LEVEL`] on, the answer to a person with an open challenge is that one.
+/// Issues a challenge to a person and reserves its nonce. Only a client of that person may ask. Otherwise other
+/// subjects could use up the few challenges that an intent may have for each person. From [`APPROVAL_LEVEL`] on, a
+/// person who already has an open challenge gets the same challenge again, if it leaves enough time.
 ///
 /// [`APPROVAL_LEVEL`]: crate::registry::APPROVAL_LEVEL
 pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientCommand<ChallengeRequestV1>) -> Decision {
@@ -38,6 +41,8 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     let governance = governance(state)?;
     let request = &command.payload;
     let live = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
+    // An answer is too late if the intent is decided, if it takes its approvals from an earlier review, or if it is
+    // itself a review whose approvals a committed landing uses.
     if live.stage != IntentStage::Frozen
         || live.intent.approved_review().is_some()
         || state.is_in_use(request.intent_digest)
@@ -52,12 +57,12 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     usable_keys(governance, &live.intent, approver).next().ok_or(Refusal::ApproverExcluded)?;
     let asks_for_itself = subject.person() == approver;
     require(asks_for_itself, Refusal::Unauthorized, Bug::AnybodyAsks)?;
-    let open = state
+    let open_challenges = state
         .challenges
         .values()
         .filter(|it| it.binding.intent_digest == request.intent_digest && it.approver_subject_id == *approver);
-    let has_room = open.clone().count() < CHALLENGES_PER_INTENT_MAX;
-    let latest = open.max_by_key(|it| it.expires_at);
+    let has_room = open_challenges.clone().count() < CHALLENGES_PER_INTENT_MAX;
+    let latest = open_challenges.max_by_key(|it| it.expires_at);
     let challenge = match latest.filter(|it| state.records_approvals() && is_fresh(state, it)) {
         Some(latest) => {
             let requests = recent_requests(state, &subject.subject_id, latest.id());
@@ -74,23 +79,24 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     Ok((vec![event], Accepted::ChallengeIssued(id)))
 }
 
-/// Whether a person who asks now has enough time for this challenge: half of its life, or all that
-/// the intent has left.
+/// Whether the challenge leaves enough time to a person who asks now. It does if half of its lifetime remains, or if it
+/// expires together with the intent.
 fn is_fresh(state: &Authority, challenge: &OwnerChallengeV1) -> bool {
-    let left = challenge.expires_at.saturating_sub(state.clock.state_time);
+    let remaining = challenge.expires_at.saturating_sub(state.clock.state_time);
     let intent = state.intents.get(&challenge.binding.intent_digest);
     let ends_with_intent = intent.is_some_and(|it| it.intent.expires_at == challenge.expires_at);
-    left >= CHALLENGE_TTL_MS / 2 || ends_with_intent
+    remaining >= CHALLENGE_TTL_MS / 2 || ends_with_intent
 }
 
-/// How often a client has lately asked for this challenge. Each request writes a leaf, so a client
-/// that asks in a loop must stop until the journal has forgotten some of them.
+/// How often a client has lately asked for this challenge. Each request writes a leaf, so a client that asks in a loop
+/// must stop until the journal has forgotten some of its requests.
 fn recent_requests(state: &Authority, client: &SubjectId, challenge: ChallengeId) -> usize {
     let outcomes = state.idempotency.get(client).into_iter().flatten();
     let issued = Accepted::ChallengeIssued(challenge);
     outcomes.filter(|(_, it)| it.accepted == issued).count()
 }
 
+/// Builds a new challenge. It expires no later than the intent.
 fn compose(state: &Authority, intent: &SovereignActionIntentV1, request: &ChallengeRequestV1) -> OwnerChallengeV1 {
     let now = state.clock.state_time;
     OwnerChallengeV1 {
@@ -125,7 +131,7 @@ fn usable_keys<'a>(
         .filter(move |key| key.subject_id == *approver && may_approve(governance, intent, key))
 }
 
-/// Whether enough persons could still approve the intent if these persons decline it.
+/// Whether enough persons could still approve the intent without the `decliners`. Stopped persons do not count.
 pub(super) fn can_be_approved(
     state: &Authority,
     governance: &Governance,
@@ -133,8 +139,8 @@ pub(super) fn can_be_approved(
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
     let able = able_persons(governance, intent);
-    let left = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
-    Tally::of(governance, intent, &Vec::from_iter(left.copied())).is_complete()
+    let remaining = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
+    Tally::of(governance, intent, &Vec::from_iter(remaining.copied())).is_complete()
 }
 
 /// Decides the intent if enough persons approved. Each person counts once.
@@ -177,15 +183,16 @@ pub(super) fn decide(
 /// An approval with the person who gave it.
 pub(super) type Approval<'a> = (SubjectId, &'a HumanApprovalV1);
 
-/// The approvals in the command, in ascending order of challenge. Each must count.
+/// Checks and returns the approvals that the command itself carries, as it does while the journal does not record
+/// approvals. They must be sorted by challenge id, and one invalid approval refuses the whole command.
 fn check_submitted<'a>(
     state: &Authority,
     governance: &Governance,
     live: &Intent,
     submitted: &'a HumanAuthorization,
 ) -> Result<Vec<Approval<'a>>, Refusal> {
-    let ascend = submitted.approvals.windows(2).all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
-    if !ascend {
+    let are_sorted = submitted.approvals.windows(2).all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
+    if !are_sorted {
         return Err(Refusal::NotCanonical);
     }
     let with_person = |approval: &'a SignedApproval| {
@@ -202,7 +209,8 @@ fn check_submitted<'a>(
 /// # Errors
 /// The [`Refusal`] that a decision with this approval would get.
 pub fn check_approval(state: &Authority, approval: &SignedApproval) -> Result<(IntentDigest, SubjectId), Refusal> {
-    check_answer(state, approval, None)
+    let decline_reason = None;
+    check_answer(state, approval, decline_reason)
 }
 
 /// Checks whether an approval, or a decline with this reason, would count now. Returns its intent
@@ -223,8 +231,8 @@ pub(super) fn check_answer(
     Ok((digest, person))
 }
 
-/// Checks one answer: it answers an open challenge for exactly this intent, with a usable key of
-/// the person who was asked. Returns that person.
+/// Checks that an assertion answers an open challenge for exactly this intent, with a usable key of the person who was
+/// asked. Returns that person. `decline_reason` is `None` for an approval.
 fn check(
     state: &Authority,
     governance: &Governance,

@@ -1,4 +1,4 @@
-//! Authorize: one entry holds the GREEN, one decision and one capability.
+//! AUTHORIZE: decides a frozen intent. One event records the GREEN, the decision, and the capability that it creates.
 //!
 //! ```text
 //!   fence ▸ one step ▸ still authorised ▸ variant ▸ GREEN ─┬─▶ quorum  votes, sheet, group signature
@@ -7,8 +7,8 @@
 //!                                                                └──▶ AuthorityDecision, capability
 //! ```
 //!
-//! A variant is who decides: the quorum of verifiers, persons, or the constitution's policy
-//! clauses. GREEN is the sentinel's consent. This file holds the checks that all variants share.
+//! A variant is who decides: the quorum of verifiers, persons, or the constitution's policy clauses. GREEN is the
+//! sentinel's consent. This file holds the checks that all variants share, which the diagram lists from left to right.
 //! Each variant has a file for its own evidence.
 
 mod change;
@@ -53,7 +53,7 @@ pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decisio
     let digest = submitted.intent_digest;
     let green = &submitted.green;
     let live = live(state, &digest)?;
-    if let Some(repeat) = first_outcome(live, |permit| permit == submitted.decision.digest()) {
+    if let Some(repeat) = first_outcome(live, |first_decision| first_decision == submitted.decision.digest()) {
         return repeat;
     }
     check_common(state, governance, live, AuthorityVariant::AgentQuorum, digest, green)?;
@@ -91,11 +91,13 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
     Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &[]))
 }
 
+/// Looks up a *live* intent: one that the state still holds.
 fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a Intent, Refusal> {
     state.intents.get(digest).ok_or(Refusal::UnknownIntent)
 }
 
-/// Answers a repeated command with the first outcome. `None` if the intent is not decided yet.
+/// Returns the answer for an intent that is decided already: the first outcome if the command repeats that decision and
+/// the capability is unspent, and otherwise a refusal. `None` if the intent is not decided yet.
 fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Option<Decision> {
     match &live.stage {
         IntentStage::Frozen => None,
@@ -108,6 +110,7 @@ fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Op
     }
 }
 
+/// Like `first_outcome`, but a command counts as a repeat if it has the same GREEN as the first decision.
 fn first_outcome_by_verdict(live: &Intent, green: &Signed<SentinelVerdictV1>) -> Option<Decision> {
     let verdict = match &live.stage {
         IntentStage::Authorized(permit) => permit.decision.sentinel_verdict_digest_optional,
@@ -128,9 +131,9 @@ fn check_common(
     fence(state, Act::Intent(live))?;
     one_step_per_entry(state, &digest)?;
     check_still_authorised(state, live)?;
-    // The intent froze this variant, and the mode in force allows it.
-    let is_frozen_variant = live.intent.required_authority_variant == variant;
-    let allowed = (is_frozen_variant || Bug::VariantUnchecked.planted())
+    // The variant must be the one that the intent requires, and the mode in force must allow it.
+    let is_required_variant = live.intent.required_authority_variant == variant;
+    let allowed = (is_required_variant || Bug::VariantUnchecked.planted())
         && mode_allows(governance.epoch.active_mode, live.intent.action, variant);
     if !allowed {
         return Err(Refusal::WrongVariant);
@@ -171,6 +174,7 @@ fn check_green(
     check_lifetime(state, verdict.issued_at, verdict.expires_at, VERDICT_TTL_MS_MAX)
 }
 
+/// Returns the event and the reply for a decision that has passed all checks. The event holds the new capability.
 fn issue_capability(
     state: &Authority,
     intent: &SovereignActionIntentV1,
@@ -240,7 +244,7 @@ fn capability_of(
     }
 }
 
-/// Refuses a record that has expired, or that is valid for longer than `max`.
+/// Refuses a record that has expired, that is dated in the future, or that is valid for longer than `max` milliseconds.
 fn check_lifetime(state: &Authority, issued: u64, expires: u64, max: u64) -> Result<(), Refusal> {
     let now = state.clock.state_time;
     if expires <= now {

@@ -1,5 +1,7 @@
 //! POLICY: the constitution's clauses decide, based on receipts of the runners that they name.
 //!
+//! Here a *gate* is a named command that a clause requires, and a *receipt* is a runner's signed result of it.
+//!
 //! The command does not contain the decision record. Every replica matches the clauses and builds
 //! the record itself.
 
@@ -33,10 +35,11 @@ pub(super) fn decide(
     }
     check_receipts(governance, intent, &submitted.receipts)?;
     for receipt in &submitted.receipts {
-        // The journal has not seen the receipt before, so only the runner's clock tells its age.
+        // If a stop has named the runner, only receipts from after the reset count. The journal has not seen the
+        // receipt before, so only the runner's clock tells its age.
         let runner = governance.subject_by_key(receipt.key());
-        let since = runner.and_then(|it| state.trusted_since.get(&it.subject_id));
-        ensure(since.is_none_or(|it| receipt.record().generated_at_clock > *it), Refusal::Expired)?;
+        let trusted_since = runner.and_then(|it| state.trusted_since.get(&it.subject_id));
+        ensure(trusted_since.is_none_or(|it| receipt.record().generated_at_clock > *it), Refusal::Expired)?;
     }
     for clause in &matched {
         check_clause(clause, &submitted.receipts)?;
@@ -87,7 +90,7 @@ fn evidence_digest(receipt: &Signed<GateReceiptV1>) -> Digest {
 
 /// Checks that each gate that the clause requires has passed, on one of the clause's runners.
 fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> Result<(), Refusal> {
-    // An empty list allows nothing.
+    // A clause without gates or without runners approves nothing.
     if clause.required_gates.is_empty() || clause.runners.is_empty() {
         return Err(Refusal::InsufficientQuorum);
     }

@@ -1,7 +1,8 @@
-//! AGENT_QUORUM: the votes are the authority, and the group signature is short evidence for them.
+//! AGENT_QUORUM: the verifiers decide. The journal checks each of their votes. Three verifiers also sign the decision
+//! record with the quorum's shared key. This *group signature* is only a compact proof: the authority is in the votes.
 //!
-//! Each verifier first publishes a seal, which is the hash of its vote. The sheet lists these
-//! seals. Then the verifiers open their votes. A seal without an opened vote stays unopened.
+//! Each verifier first publishes a seal, which is the hash of its vote. The *sheet* lists these seals. Then the
+//! verifiers *open*, that is reveal, their votes. A seal whose vote is missing is *unopened*.
 //!
 //! The journal builds the decision record from the state and the votes. The signed record must have
 //! the same bytes. So a coordinator cannot get another record signed.
@@ -62,8 +63,8 @@ fn is_valid_sheet(governance: &Governance, digest: IntentDigest, sheet: &SealShe
         && sheet.seals.iter().all(enrolled)
 }
 
-/// Checks the opened votes: each is in the sheet, is signed with its voter's enrolled key, and has
-/// a different voter. The decision record names the seals that stayed unopened.
+/// Checks the opened votes, and returns them sorted. Each vote must be in the sheet, be signed with its voter's
+/// enrolled key, and have a different voter. A seal may stay unopened: the decision record then names it.
 fn count_votes(
     governance: &Governance,
     intent: &SovereignActionIntentV1,
@@ -121,7 +122,8 @@ fn count_vote(governance: &Governance, vote: &Signed<VoteV1>) -> Result<CountedV
     })
 }
 
-/// Checks the constitution's threshold and failure domains, and the kernel's floors below them.
+/// Checks that there are enough approvals, from enough failure domains. The constitution sets both numbers, and the
+/// kernel sets a minimum (a *floor*) for each.
 fn check_floors(governance: &Governance, counted: &[CountedVote]) -> Result<(), Refusal> {
     let spec = &governance.constitution.independence_spec;
     let kernel = &governance.kernel;
@@ -142,8 +144,8 @@ fn check_signers(signers: &[VerifierId], counted: &[CountedVote]) -> Result<(), 
         let mut votes = counted.iter();
         votes.any(|v| v.verifier_id == *signer && v.verdict == VoteVerdict::Approve)
     };
-    let three = signers.len() == GROUP_SIGNERS && signers.windows(2).all(|it| it[0] < it[1]);
-    let all_approved = three && signers.iter().all(approved);
+    let are_three_sorted = signers.len() == GROUP_SIGNERS && signers.windows(2).all(|it| it[0] < it[1]);
+    let all_approved = are_three_sorted && signers.iter().all(approved);
     require(all_approved, Refusal::InsufficientQuorum, Bug::ThresholdUnchecked)
 }
 

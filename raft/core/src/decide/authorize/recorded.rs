@@ -1,4 +1,5 @@
-//! Persons' answers that the journal records when they arrive, from [`APPROVAL_LEVEL`] on.
+//! Records each *answer* of a person, an approval or a decline, when it arrives. Below [`APPROVAL_LEVEL`], the command
+//! that decides an intent carries the approvals instead.
 //!
 //! ```text
 //!   approval ─┬─▶ replaces the person's earlier answer ─▶ enough approvals: AuthorizeHuman decides
@@ -6,8 +7,8 @@
 //! ```
 //!
 //! A person may approve two intents in one order, and the journal may decide them in the other.
-//! Their authenticator has one counter for both. So the journal compares the counter when an
-//! approval arrives, and not again when it decides. A new leader has all recorded answers.
+//! The person's authenticator has one signature counter for both approvals. So the journal compares the counter when an
+//! approval arrives, and not again when it decides. Recorded answers also survive a change of the leader.
 //!
 //! [`APPROVAL_LEVEL`]: crate::registry::APPROVAL_LEVEL
 
@@ -43,12 +44,13 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
     let (intent, person) = check_new(state, assertion, Some(reason))?;
     let accepted = Accepted::DeclineRecorded(intent);
     let Some(person) = person else {
+        // The journal has recorded this decline already.
         return Ok((Vec::new(), accepted));
     };
-    let goes_on = enough_remain(state, intent, &person)?;
+    let can_still_be_approved = enough_remain(state, intent, &person)?;
     let record = HumanDeclineV1 { assertion: assertion.record().clone(), reason: reason.clone() };
     let mut events = vec![Event::DeclineRecorded(intent, person.clone(), Box::new(record))];
-    if !goes_on && !Bug::DeclinedIntentGoesOn.planted() {
+    if !can_still_be_approved && !Bug::DeclinedIntentGoesOn.planted() {
         let end = ended_with(state, intent, RequestEnd::SentBack, (&person, reason));
         events.push(Event::Declined(intent, person, reason.clone()));
         events.extend(end);
@@ -56,8 +58,8 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
     Ok((events, accepted))
 }
 
-/// Whether enough persons could still approve the intent after this person has declined it. One decline sends a
-/// landing request back.
+/// Whether enough persons could still approve the intent after this person has declined it. Always `false` for an
+/// intent of the landing queue, because a single decline ends a landing request.
 fn enough_remain(state: &Authority, intent: IntentDigest, person: &SubjectId) -> Result<bool, Refusal> {
     let live = state.intents.get(&intent).ok_or(Refusal::UnknownIntent)?;
     let earlier = state.declines_of(intent).map(|(person, _)| person);
@@ -89,9 +91,9 @@ fn check_new(
     Ok((intent, Some(person)))
 }
 
-/// Whether the journal can record one more approval, or one more decline. Each has a limit of its
-/// own, so declines never keep out an approval. A person can always take back an approval, and an owner
-/// can always answer.
+/// Whether the journal can record one more approval or, if `declines` is set, one more decline. The two kinds are
+/// limited separately, so declines never keep out an approval. Even at the limit, a person can replace their approval
+/// with a decline, and an owner can answer.
 fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, declines: bool) -> bool {
     let same_answers =
         state.answers_of(intent).filter(|(it, answer)| **it != *person && answer.decline_reason.is_some() == declines);
@@ -100,7 +102,7 @@ fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, decline
     takes_back || owns_it || same_answers.count() < APPROVALS_PER_INTENT_MAX
 }
 
-/// The recorded answer to the same challenge, with its intent.
+/// Finds the recorded answer to the challenge that `record` answers. Returns it with its intent.
 fn recorded_answer<'a>(
     state: &'a Authority,
     governance: &Governance,
@@ -112,8 +114,8 @@ fn recorded_answer<'a>(
     of_person.find(|(_, answer)| answer.assertion.challenge_id == record.challenge_id)
 }
 
-/// The recorded approvals that count for the decision, in ascending order of challenge. The command
-/// brings none of its own.
+/// Returns the recorded approvals that count for the decision, sorted by challenge id. The approval of a stopped person
+/// does not count. Refuses a command that carries approvals itself.
 pub(super) fn approvals<'a>(
     state: &'a Authority,
     governance: &Governance,

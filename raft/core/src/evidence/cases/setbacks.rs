@@ -1,8 +1,12 @@
-//! Finds the setbacks of the tier ladder in the events. Runners report them to the sentinel, like too many errors.
+//! Finds setbacks in the journal's events, as a part of `Cases`.
 //!
-//! Each setback follows from an event at feature level 11 or above, so raising the level demotes no agent. Each rests on
-//! the agent's own report, on an answer of persons, on a stop that names the agent, or on the votes about its own
-//! actions. So no agent can cause the setback of another one.
+//! A *setback* is a fact that costs an agent one tier, such as a change outside its permitted paths. The *ladder*, in
+//! `evidence_rules/ladder.rs`, says which setback concerns which tiers. A setback is *due* until the agent is demoted
+//! for it, and *served* afterwards. Runners report due setbacks to the sentinel, as they report too many errors.
+//!
+//! Only events at feature level 11 or above cause setbacks, so raising the level demotes no agent. Each setback rests
+//! on the agent's own report, on an answer of persons, on a stop that names the agent, or on the votes about its own
+//! actions. So no agent can cause the setback of another agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +26,9 @@ use crate::registry::alone_from;
 
 /// A second stop with a rollback within this time is a setback.
 const ROLLBACKS_WINDOW_MS: u64 = 30 * DAY_MS;
-/// A quorum is degraded after this many decisions in a row without a verifier, if they span [`SHORT_QUORUM_MS`].
+/// A quorum is degraded if this many decisions in a row each lack a verifier's vote, and they span [`SHORT_QUORUM_MS`].
 const SHORT_QUORUM_DECISIONS: u64 = 10;
-/// Longer than the restart or upgrade of a verifier.
+/// The shortest time for which votes must be missing. It is longer than the restart or upgrade of a verifier.
 const SHORT_QUORUM_MS: u64 = HOUR_MS;
 
 /// What the ladder remembers of one agent.
@@ -37,7 +41,8 @@ struct Conduct {
     /// The last stop that has rolled back one of its actions, with the state time.
     #[n(1)]
     rollback: Option<(LatchNumber, u64)>,
-    /// State time of the first of its latest decisions without a verifier, and their number.
+    /// The current series of decisions about its actions that each lack a verifier's vote: the state time of the first
+    /// decision, and the length of the series.
     #[n(2)]
     short_quorum: Option<(u64, u64)>,
     /// The setback for which it is not demoted yet.
@@ -59,6 +64,7 @@ pub(super) struct Setbacks {
     workers: BTreeMap<MissionNumber, BTreeSet<SubjectId>>,
 }
 
+/// The agent's grants that have not expired.
 fn valid_grants<'a>(state: &'a Authority, agent: &'a SubjectId) -> impl Iterator<Item = &'a AutonomyGrantV1> {
     let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
     grants.filter(move |it| it.subject_id == *agent && state.clock.state_time < it.expires_at)
@@ -69,14 +75,14 @@ fn highest_tier(grant: &AutonomyGrantV1) -> Tier {
     grant.restorable_tier_optional.unwrap_or(grant.max_tier)
 }
 
-/// Whether the agent has this tier, or a restoration or renewal could return it.
-fn holds(state: &Authority, agent: &SubjectId, tier: Tier) -> bool {
+/// Whether the agent has at least this tier, or could get it back by a restoration or by renewing an expired grant.
+fn has_tier(state: &Authority, agent: &SubjectId, tier: Tier) -> bool {
     let mut grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
     grants.any(|it| it.subject_id == *agent && highest_tier(it) >= tier)
 }
 
 /// Whether this event lowers or revokes a grant that a setback concerns.
-fn serves(state: &Authority, event: &Event, setback: Setback) -> bool {
+fn is_demotion_for(state: &Authority, event: &Event, setback: Setback) -> bool {
     let (Event::GrantDemoted(id, _) | Event::GrantRevoked(id)) = event else {
         return false;
     };
@@ -89,20 +95,22 @@ impl Setbacks {
         self.agents.entry(agent.clone()).or_default()
     }
 
-    /// Keeps the setback that concerns the most grants.
+    /// Makes the setback due, if the agent has a tier that it concerns. Of two due setbacks, the one with the lower
+    /// tier is kept, because it concerns more grants.
     fn record(&mut self, state: &Authority, agent: &SubjectId, setback: Setback) {
-        if holds(state, agent, setback.tier()) {
+        if has_tier(state, agent, setback.tier()) {
             let due = &mut self.conduct(agent).due;
             *due = Some(due.map_or(setback, |it| it.min(setback)));
         }
     }
 
-    /// The position before which an agent's actions count only if they are errors.
+    /// The position of the agent's last violation, or 0. Its earlier actions count only if they are errors.
     pub(super) fn violated_at(&self, cohort: &CohortV1) -> u64 {
         let conduct = self.agents.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         conduct.map_or(0, |it| it.violated_at)
     }
 
+    /// Remembers which workers have started a run in each mission, and forgets the missions that have ended.
     fn follow_workers(&mut self, state: &Authority, event: &MissionEventV1) {
         if let (MissionChange::Run(_, RunChange::Started(_)), MissionBasis::Command(origin)) =
             (&event.change, &event.basis)
@@ -114,7 +122,8 @@ impl Setbacks {
 
     fn follow_violation(&mut self, state: &Authority, position: u64, event: &MissionEventV1) -> Option<()> {
         let (agent, setback) = violation(state, event)?;
-        // A run can continue the change of another worker, which may have touched the forbidden path.
+        // A forbidden path does not count if another worker has run in this mission. This run may have continued that
+        // worker's change, which may have touched the path.
         let is_shared = self.workers.get(&event.mission).is_some_and(|all| all.iter().any(|it| it != agent));
         if setback != Setback::Scope || !is_shared {
             self.conduct(agent).violated_at = position;
@@ -123,13 +132,14 @@ impl Setbacks {
         Some(())
     }
 
+    /// Extends or ends the agent's series of decisions that lack a verifier's vote. A long series is a setback.
     fn follow_votes(&mut self, state: &Authority, decided: &Authorized) -> Option<()> {
-        let is_short = decided.quorum()?.votes.len() < state.governance.as_ref()?.roster.verifiers.len();
+        let lacks_a_vote = decided.quorum()?.votes.len() < state.governance.as_ref()?.roster.verifiers.len();
         let agent = state.intents.get(&decided.decision.binding.intent_digest)?.intent.measured_subject();
         let now = state.clock.state_time;
         let streak = &mut self.conduct(agent).short_quorum;
         let (since, count) = streak.unwrap_or((now, 0));
-        *streak = (is_short && holds(state, agent, Setback::Quorum.tier())).then_some((since, count + 1));
+        *streak = (lacks_a_vote && has_tier(state, agent, Setback::Quorum.tier())).then_some((since, count + 1));
         let (since, count) = (*streak)?;
         if count >= SHORT_QUORUM_DECISIONS && now.saturating_sub(since) >= SHORT_QUORUM_MS {
             self.record(state, agent, Setback::Quorum);
@@ -139,7 +149,8 @@ impl Setbacks {
 }
 
 impl Cases {
-    /// Takes the next event, after the cases have taken it. `None` is only an early return, and no error.
+    /// Updates the setbacks with the next event, after the cases have been updated with it. `None` is only an early
+    /// return, not a failure.
     pub(super) fn follow_setbacks(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
         if let Event::Mission(it) = event {
             self.setbacks.follow_workers(state, it);
@@ -149,12 +160,13 @@ impl Cases {
             return None;
         };
         if let Some(agent) = demoted(state, event) {
+            // A demotion clears the agent's conduct. A due setback is served only if the demoted grant has its tier.
             let conduct = self.setbacks.conduct(agent);
-            let served = conduct.due.take_if(|it| serves(state, event, *it));
+            let served = conduct.due.take_if(|it| is_demotion_for(state, event, *it));
             *conduct = Conduct { due: conduct.due, demoted_for: served.or(conduct.demoted_for), ..Conduct::default() };
         } else if let Event::GrantGiven(_, grant) = event {
             let conduct = self.setbacks.conduct(&grant.subject_id);
-            conduct.due = conduct.due.filter(|it| holds(state, &grant.subject_id, it.tier()));
+            conduct.due = conduct.due.filter(|it| has_tier(state, &grant.subject_id, it.tier()));
             conduct.demoted_for = None;
         } else if let Event::Mission(it) = event {
             self.setbacks.follow_violation(state, position, it)?;
@@ -163,6 +175,7 @@ impl Cases {
         } else if let Event::RollbackOrdered(order) = event {
             self.follow_rollback(state, rule, order)?;
         } else {
+            // Continue only if persons reject an action with this event, and that is the action's first error.
             let action = self.wrong_action(&refused_by_persons(event)?).filter(|it| it.error == Some(position))?;
             self.follow_error(state, rule, &action);
         }
@@ -176,7 +189,8 @@ impl Cases {
         (is_current && action.error.is_some()).then(|| action.clone())
     }
 
-    /// A stop with a wider scope may have another agent as its cause, so only a stop that names this agent counts.
+    /// Records the rollback of an agent's action, and a setback if another stop has recently ordered one too. Only a
+    /// stop that names this agent counts, because a stop with a wider scope may have another agent as its cause.
     fn follow_rollback(&mut self, state: &Authority, rule: &EvidenceRuleV1, order: &RollbackOrderV1) -> Option<()> {
         let scopes = &state.latches.get(&order.latch_epoch)?.receipt.mandate.scopes;
         let action = self.wrong_action(&order.intent_digest);
@@ -190,10 +204,12 @@ impl Cases {
         Some(())
     }
 
+    /// Records the setbacks that a new error can cause. `Incident`: the action needs tier A4 or above, and has taken
+    /// effect. `Drift`: a grant at A5 has too many recent errors for half of the rule's error bound.
     fn follow_error(&mut self, state: &Authority, rule: &EvidenceRuleV1, action: &Action) {
         let agent = &action.agent;
-        let is_weighty = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
-        if is_weighty && action.done_at.is_some() {
+        let needs_high_tier = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
+        if needs_high_tier && action.done_at.is_some() {
             self.setbacks.record(state, agent, Setback::Incident);
         }
         let spec = MetricSpecV1 { error_ppm_max: rule.agent_spec.error_ppm_max / 2, ..rule.agent_spec.clone() };
@@ -217,7 +233,8 @@ impl Cases {
         self.setbacks.agents.iter().filter_map(|(agent, it)| Some((agent.clone(), it.demoted_for?))).collect()
     }
 
-    /// The tier above that of a grant, and everything that its promotion lacks. `None` at the highest tier.
+    /// Returns the next higher tier for a grant, and all evidence that a promotion to that tier lacks. `None` at the
+    /// highest tier, and without an evidence rule.
     pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrantV1) -> Option<(Tier, Vec<Missing>)> {
         let rule = state.evidence_rule()?;
         let tier = Tier::ALL.iter().copied().find(|it| *it > grant.max_tier)?;
