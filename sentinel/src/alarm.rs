@@ -1,4 +1,5 @@
-//! Why a sentinel must stop while it runs.
+//! The reasons for which a running sentinel must exit. A task that meets such a reason raises the alarm,
+//! and `SentinelProcess::run` then returns.
 
 /// Why a sentinel must stop. The next start continues from its disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -9,8 +10,8 @@ pub enum FatalCause {
     /// Another process has opened the outbox. Two writers would fork its chain of REDs.
     #[error("another process writes this outbox")]
     AnotherWriter,
-    /// The offline root has changed pins and organism epoch. The next start uses the stored new
-    /// ones.
+    /// An act of the offline root has changed the pins and the organism epoch. The new values are stored,
+    /// and the next start uses them.
     #[error("the offline root has acted; the next start uses its new roster and pins")]
     RootActed,
 }

@@ -28,7 +28,7 @@ use crate::rules::{RulesConfig, rules};
 use crate::signals::{SignalConfig, signals};
 use crate::start::StartFailure;
 
-/// The sentinel's configuration. Relative paths count from the folder of the file.
+/// The sentinel's configuration. Relative paths start at the folder of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct SentinelConfig {
@@ -97,7 +97,7 @@ pub struct SentinelFiles {
     pub policy: Policy,
     /// Signs verdicts, REDs, beats and acknowledgements.
     pub key: SigningKey,
-    /// The build and policy that the process runs as.
+    /// The build and policy of this process. They must match the pins in the roster.
     pub runs_as: ReportedPins,
     /// The rules for verdicts and REDs.
     pub rules: Rules,
@@ -107,7 +107,7 @@ pub struct SentinelFiles {
     pub signals: Vec<Signal>,
     /// The copy of the last RED's number and hash on other storage.
     pub counter: Option<Counter>,
-    /// Whether the genesis names the sentinel's key. If not, a later roster must.
+    /// Whether the genesis names the sentinel's key. If not, a later roster must name it.
     pub is_in_genesis: bool,
 }
 
@@ -158,8 +158,8 @@ impl SentinelFiles {
     }
 }
 
-/// The rules as text. The roster pins its SHA-256, and an act of the root that only adds
-/// repositories carries it.
+/// Returns the sentinel's policy as text: its rules, its signals and the digest of its Cedar policies. The
+/// roster pins the SHA-256 of this text. An act of the root that only adds repositories contains the text itself.
 ///
 /// # Errors
 /// [`StartFailure`] if a rule, a signal or the file of Cedar policies cannot be used.
@@ -173,7 +173,9 @@ pub fn policy_text(config: &SentinelConfig) -> Result<String, StartFailure> {
     Ok(text.map_err(PinsError::Policy)?)
 }
 
-/// The settings that the roster pins.
+/// The settings that the roster pins. `cedar` is the content of the policy file, which is pinned by its digest
+/// and not by its path. Tripwires are listed apart from the other rules. Settings with their default value are
+/// left out, so that a later build with more settings has the same digest.
 fn pinned_settings(config: &SentinelConfig, cedar: Option<&[u8]>) -> Result<SentinelPolicy, ConfigError> {
     let rules = RulesConfig { policies: PathBuf::new(), tripwires: Vec::new(), ..config.rules.clone() };
     let tripwires = config.rules.tripwires.iter();
@@ -186,8 +188,8 @@ fn pinned_settings(config: &SentinelConfig, cedar: Option<&[u8]>) -> Result<Sent
     })
 }
 
-/// The configured counter. Its file is not read here: if the running sentinel cannot read it, it
-/// stops everything.
+/// The configured counter, or `None` if no path is set. The file is not read here, because an unreadable
+/// counter must not prevent the start. The running sentinel then stops everything instead.
 fn counter(config: &SentinelConfig) -> Option<Counter> {
     let path = &config.counter;
     (!path.as_os_str().is_empty()).then(|| Counter::new(path.clone()))

@@ -1,4 +1,5 @@
-//! Handles every input of the sentinel: judge and outbox share one lock.
+//! Handles every input of the sentinel, for the RPC handlers in `service` and the tasks in `follow`. The *judge*, which
+//! gives verdicts, and the outbox share one lock. A *freeze* is the journal's leaf that stores an intent.
 //!
 //! ```text
 //!   freeze receipt ─▶ evaluate ──┐
@@ -12,8 +13,8 @@
 //! The sentinel handles one input at a time, and stores each change before it answers or sends. If
 //! the store fails, the state is dropped for good and the process ends.
 //!
-//! Ballots and their decisions can pile up, and each holds the lock during a sync. So they wait in turn, and a stop
-//! waits for at most one of them.
+//! Requests for verdicts, and the decisions that use them, can pile up, and each holds the lock during a disk sync. So
+//! they wait in a queue of their own (`lock_in_turn`), and a stop waits for at most one of them.
 
 mod former_reds;
 mod memories;
@@ -133,17 +134,18 @@ pub(crate) struct SentinelState {
     pub(crate) judge: Judge,
     pub(crate) outbox: Outbox,
     pub(crate) beats: BeatCounter,
-    /// The beat that verifiers have got last, with the head that it names.
+    /// The last signed beat for verifiers, with the outbox head that it names. It is reused until the head changes.
     pub(crate) verifiers_beat: Option<(Head, Envelope)>,
     pub(crate) rng: ChaCha20Rng,
+    /// How far the journal was read, and which latches and REDs it is proven to have.
     pub(crate) known: KnownV1,
     /// Position of the highest proven latch. 0 if it is unknown.
     pub(crate) latched_at: u64,
     /// The highest proven state time.
     pub(crate) state_time: u64,
-    /// The terms in force, and the nodes whose receipts are accepted.
+    /// The roster, constitution and epochs in force, and the policy that receipts must meet.
     pub(crate) trust: Trust,
-    /// The contradicting heads that were answered.
+    /// The alarms about contradicting journal heads that the sentinel has answered with a RED.
     pub(crate) alarms: Alarms,
     /// The test pulses, which show whether a RED would get through.
     pub(crate) pulses: Pulses,
@@ -151,7 +153,7 @@ pub(crate) struct SentinelState {
     pub(crate) signals: Signals,
     /// The REDs that no intent has triggered, by cause.
     pub(crate) causes: Causes,
-    /// When a reset last got a GREEN. The reset does not cover signals that tripped later.
+    /// When a reset last satisfied all rules. A signal that trips later gets a new RED after that reset.
     pub(crate) cleared_at: u64,
     /// Number of leaves that the journal is proven to have.
     pub(crate) proven_leaves: u64,
@@ -180,7 +182,7 @@ pub(crate) struct SentinelContext<S> {
 }
 
 impl SentinelState {
-    /// Draws 32 random bytes.
+    /// Generates 32 random bytes.
     pub(crate) fn draw(&mut self) -> Digest {
         let mut bytes = Digest::ZERO;
         self.rng.fill_bytes(&mut bytes.0);
@@ -209,7 +211,7 @@ impl<S: Store> SentinelContext<S> {
         u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Gives one input to the outbox and carries out its effects.
+    /// Runs the closure with the locked state and the present time, and carries out the outbox effects that it adds.
     async fn update<R>(
         self: &Arc<Self>,
         update: impl FnOnce(&mut SentinelState, u64, &mut Vec<Effect>) -> R,
@@ -233,7 +235,7 @@ impl<S: Store> SentinelContext<S> {
         Ok(result)
     }
 
-    /// The terms in force, and the nodes whose receipts are accepted.
+    /// The roster, constitution and epochs in force, and the policy that receipts must meet.
     pub(crate) async fn trust(&self) -> Result<Trust, Stopping> {
         let guard = self.state.lock().await?;
         Ok(guard.trust.clone())
@@ -275,9 +277,9 @@ impl<S: Store> SentinelContext<S> {
         let outbox_status = state.outbox.outbox_status();
         let findings = state.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let answer = driver::run_judge(self, state, out).await;
-        let is_green = findings.iter().all(|it| it.outcome == Outcome::Satisfied);
+        let satisfies_all_rules = findings.iter().all(|it| it.outcome == Outcome::Satisfied);
         let is_unsigned = matches!(answer, Ok(Err(Silence::CannotSign(_))));
-        if is_green && !is_unsigned && monitoring::is_reset(freeze.event.event()) {
+        if satisfies_all_rules && !is_unsigned && monitoring::is_reset(freeze.event.event()) {
             state.cleared_at = now;
         }
         if let Event::Frozen(intent, ..) = freeze.event.event() {
@@ -301,13 +303,13 @@ impl<S: Store> SentinelContext<S> {
         let digest = *digest;
         let frozen_at = *frozen_at;
         let intent = intent.clone();
-        // Policies may take long. Other intents are judged meanwhile.
+        // Policies may take long, so they run without the lock, and other intents are judged meanwhile.
         let judge = move || policies::judge(&policies, digest, &intent, frozen_at);
         Some(world::blocking(judge).await)
     }
 
-    /// Carries out a signed order. Returns the number and the entry of its RED, which is stored. A
-    /// repeated order returns the same RED.
+    /// Raises and stores the RED for an officer's signed order. Returns the RED's number, and its entry unless the
+    /// outbox has deleted that entry already. A repeated order returns the same RED.
     pub(crate) async fn raise(self: &Arc<Self>, order: &[u8]) -> Result<(OutboxEpoch, Option<Envelope>), RequestError> {
         let (order, officer) = self.verify_order(order)?;
         let id = order.record().order_id;
@@ -334,8 +336,8 @@ impl<S: Store> SentinelContext<S> {
         Ok((number, red))
     }
 
-    /// Opens the order. Only an enrolled operator or person may sign it, for this organism. Agents
-    /// can connect too, so their orders are refused before the slow check of the signature.
+    /// Checks an order, and returns it with its signer. The signer must be an enrolled operator or person of this
+    /// organism. Agents can connect too, so their orders are refused before the slow check of the signature.
     fn verify_order(&self, order: &[u8]) -> Result<(Signed<RaiseOrderV1>, SubjectId), RequestError> {
         let refused = |refusal, why: &str| RequestError::refused(refusal, why);
         let envelope = Envelope::from_canonical(order)
@@ -392,7 +394,7 @@ impl<S: Store> SentinelContext<S> {
         })
     }
 
-    /// Updates the metrics of the outbox. Returns why key or outbox allow no GREEN, if so.
+    /// Updates the metrics of the outbox. Returns a reason if the signing key or the outbox allows no GREEN.
     pub(crate) async fn update_metrics(&self) -> Result<Option<String>, Stopping> {
         let guard = self.state.lock().await?;
         let outbox = &guard.outbox;
@@ -403,9 +405,8 @@ impl<S: Store> SentinelContext<S> {
         Ok(self.key.fault().map(|it| it.0).or_else(|| memories::unsound_reason(outbox)))
     }
 
-    /// Takes an answer of the actuator. `stored` is the last RED that the actuator had acknowledged
-    /// when the request was sent. Returns the first loss of memory of the actuator, if there was
-    /// one.
+    /// Handles an answer of the actuator. `stored` is the last RED that the actuator had acknowledged when the request
+    /// was sent. Returns the actuator's first loss of memory since this process started, if there was one.
     pub(crate) async fn handle_actuator_answer(
         self: &Arc<Self>,
         stored: OutboxEpoch,
@@ -431,7 +432,8 @@ impl<S: Store> SentinelContext<S> {
         update.await
     }
 
-    /// Takes a proven event of the journal.
+    /// Applies a proven event of the journal. Decisions, changed subjects and test pulses have handlers of their own.
+    /// All other events go to the outbox.
     pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
         {
             let mut state = self.state.lock().await?;
@@ -442,6 +444,7 @@ impl<S: Store> SentinelContext<S> {
             Event::Authorized(_) => return self.handle_decisions(&[event]).await,
             Event::SubjectChanged(_) => return self.handle_subject_changed(event).await,
             Event::StopPathProven(..) => return self.handle_pulse_proven(event).await,
+            // The journal has this RED of a former sentinel, so this sentinel need not raise it again.
             Event::RedLatched(receipt, _, _, red) if red.key != self.key.public_key() => {
                 self.settle_former_red(receipt.sentinel_outbox_root_digest, event.index()).await?;
             }
@@ -463,7 +466,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Raises a RED again for each rule or signal whose cause is still present after a reset. If
-    /// the process dies before that is stored, the next one reads the leaf again.
+    /// the process dies before that is stored, the next process reads the reset again.
     async fn handle_reset(self: &Arc<Self>) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -493,7 +496,7 @@ impl<S: Store> SentinelContext<S> {
         driver::durable(self, written)
     }
 
-    /// Takes proven decisions, each an [`Event::Authorized`], and stores them with one sync.
+    /// Marks the GREEN of each proven decision (an [`Event::Authorized`]) as used, and stores the marks with one sync.
     pub(crate) async fn handle_decisions(self: &Arc<Self>, decisions: &[&ProvenEvent]) -> Result<(), Stopping> {
         let mut guard = self.state.lock_in_turn().await?;
         let state = &mut *guard;
@@ -507,9 +510,9 @@ impl<S: Store> SentinelContext<S> {
         run.map(drop)
     }
 
-    /// Takes the terms in force, and sends REDs to the nodes of the new roster. Returns `true`
-    /// after an act of the root that raised the organism's epoch. The process must then restart
-    /// before it signs anything. An act that only adds builds does not raise it.
+    /// Switches to a new trust, and sends REDs to the nodes of its roster from now on. Returns `true` if an act of the
+    /// root has raised the organism's epoch. The process must then restart before it signs anything. An act that only
+    /// adds builds or repositories does not raise the epoch.
     pub(crate) async fn follow(self: &Arc<Self>, trust: &Trust) -> Result<bool, Stopping> {
         let roster = &trust.in_force().roster;
         self.delivery_clients.follow(roster);
@@ -529,7 +532,7 @@ impl<S: Store> SentinelContext<S> {
         update.await
     }
 
-    /// Takes the state time that a majority of nodes has reached.
+    /// Records the state time that a majority of nodes has reached.
     pub(crate) async fn state_time(self: &Arc<Self>, state_time: u64) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -540,15 +543,15 @@ impl<S: Store> SentinelContext<S> {
         run.map(drop)
     }
 
-    /// Records that all leaves before `next` were read, and stores this if `keep` is set. Returns
-    /// the current knowledge of the journal. Only the task that reads the journal calls this, so the
-    /// state is free for a RED while the position is stored.
-    pub(crate) async fn advance_read_position(&self, next: u64, keep: bool) -> Result<KnownV1, Stopping> {
+    /// Records that all leaves before `next` were read, and stores this if `must_save` is set. Returns the current
+    /// knowledge of the journal. The lock is released before the write, so that a RED need not wait for it. That is
+    /// safe, because only the task that reads the journal calls this.
+    pub(crate) async fn advance_read_position(&self, next: u64, must_save: bool) -> Result<KnownV1, Stopping> {
         let (known, trust) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
             state.known.next = next;
-            (state.known, keep.then(|| state.trust.kept().clone()))
+            (state.known, must_save.then(|| state.trust.kept().clone()))
         };
         if let Some(trust) = trust {
             let store = self.store.clone();
@@ -564,7 +567,7 @@ impl<S: Store> SentinelContext<S> {
         Ok((state.known, state.latched_at))
     }
 
-    /// Repeats the deliveries that are due. Returns the time until the next one.
+    /// Repeats the deliveries that are due. Returns the time until the next one, or `None` if none is pending.
     pub(crate) async fn repeat_due_deliveries(self: &Arc<Self>) -> Result<Option<Duration>, Stopping> {
         let due = self.run_without_wakeup(|state, now, out| {
             state.outbox.handle_timeout(now, out);
@@ -581,7 +584,7 @@ impl<S: Store> SentinelContext<S> {
         Ok(guard.outbox.stored())
     }
 
-    /// Draws 32 random bytes.
+    /// Generates 32 random bytes.
     pub(crate) async fn draw(&self) -> Result<Digest, Stopping> {
         let mut guard = self.state.lock().await?;
         Ok(guard.draw())
@@ -594,10 +597,12 @@ impl<S: Store> SentinelContext<S> {
     }
 }
 
-/// Updates the knowledge of the journal with a proven event. Leaves may be read again, so no value
-/// goes back. Returns whether the event was the next latch.
-fn update_known(known: &mut KnownV1, event: &ProvenEvent, own: PublicKey) -> bool {
+/// Updates the knowledge of the journal with a proven event. Reading an old leaf again changes nothing. Returns whether
+/// the event was the latch that follows `known.latches`. The *watermark* is the last RED of this sentinel that the
+/// journal has latched in order.
+fn update_known(known: &mut KnownV1, event: &ProvenEvent, own_key: PublicKey) -> bool {
     let position = event.index();
+    // Leaves before `chain_from` are about the REDs of a former sentinel, or of an earlier history.
     let in_chain = position >= known.chain_from;
     let mut advance = |number, root| {
         if in_chain && number > known.watermark.number {
@@ -606,12 +611,11 @@ fn update_known(known: &mut KnownV1, event: &ProvenEvent, own: PublicKey) -> boo
     };
     match event.event() {
         Event::RedLatched(receipt, place, _, envelope) => {
-            if *place == ChainPlace::Next && envelope.key == own {
+            if *place == ChainPlace::Next && envelope.key == own_key {
                 let root = receipt.sentinel_outbox_root_digest;
                 advance(receipt.sentinel_outbox_epoch, root);
             }
-            // Count a latch only if all earlier ones are proven, because an earlier latch may be
-            // hidden.
+            // Count a latch only if all earlier ones are proven, because a node may have hidden an earlier latch.
             if receipt.latch_epoch == known.latches.next() {
                 known.latches = receipt.latch_epoch;
                 return true;
@@ -660,9 +664,10 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
     let (event, verified) = ProvenEvent::with_proof(&receipt, policy)?;
     let frozen_at = match event.event() {
         Event::Frozen(_, frozen_at, ..) => *frozen_at,
+        // The judge refuses an event that is not a freeze.
         _ => 0,
     };
-    // Heads have a time in seconds. A head that covers a freeze is not older than the freeze.
+    // The receipt's time is in whole seconds, so it can seem earlier than the freeze. But no proof is older than that.
     let proven_at = verified.time_s.saturating_mul(1_000).max(frozen_at);
     Ok(Freeze { event, frozen_at, proven_at })
 }
@@ -670,7 +675,7 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
 /// The answer about an intent, for the log.
 fn verdict_word(answer: &Result<Result<Envelope, Silence>, Stopping>) -> String {
     match answer {
-        // This sentinel has just signed it.
+        // This sentinel has just signed the verdict, so the signature needs no check.
         Ok(Ok(envelope)) => SentinelVerdictV1::from_canonical(&envelope.body.0)
             .map_or_else(|error| error.to_string(), |it| it.verdict.to_string()),
         Ok(Err(silence)) => format!("no verdict: {silence}"),

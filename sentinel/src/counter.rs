@@ -1,4 +1,4 @@
-//! The counter: a file on other storage with a copy of the outbox's head, which is number and hash
+//! The counter: a file on other storage with a copy of the outbox's head, which is the number and hash
 //! of the last RED. It detects a rollback of the sentinel's disk even if all other parties went
 //! back in time as well.
 //!
@@ -26,7 +26,7 @@ use redlatch_watch::outbox::{Head, Memory};
 
 use crate::context::SentinelContext;
 
-/// Time limit for the other storage.
+/// Time limit for reading the counter at the start. When it passes, everything is stopped.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -52,8 +52,8 @@ struct CountedV1 {
 /// Why the counter cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 enum CounterError {
-    /// The file is missing or unreadable. An unmounted disk looks the same, because its folder is
-    /// empty.
+    /// The file is missing or unreadable. A missing file does not count as an empty counter, because the file is
+    /// also missing if its disk is not mounted.
     #[error("the counter cannot be used: {0}")]
     File(#[from] FileError),
     /// The file holds something else.
@@ -92,9 +92,9 @@ impl Counter {
     }
 }
 
-/// Keeps the counter current until the state is gone.
+/// Keeps the counter current until the sentinel exits.
 pub(crate) async fn keep<S: Store>(context: Arc<SentinelContext<S>>, counter: Counter, condition: Condition) {
-    // `synchronize` returns only when the state is gone.
+    // `synchronize` returns only when the sentinel is exiting.
     let Err(_) = synchronize(&context, &counter, &condition).await;
 }
 

@@ -1,5 +1,5 @@
-//! Delivers REDs to the actuator and to all nodes, and beats and test pulses to the actuator. A
-//! *beat* is a signed sign of life. A *test pulse* goes the way of a RED and stops nothing.
+//! Delivers REDs to the actuator and to all nodes, and beats and test pulses to the actuator.
+//! A *beat* is a signed sign of life. A *test pulse* takes the same path as a RED, but stops nothing.
 //!
 //! Each delivery is one attempt. The outbox decides when to try again. The answer of a node proves
 //! nothing: the sentinel reads latches and ends of stops from the journal, with receipts.
@@ -93,7 +93,7 @@ impl DeliveryClients {
         self.addresses.keys().map(String::as_str).chain([ACTUATOR])
     }
 
-    /// Sends a segment of REDs to the actuator. Returns the last RED that the actuator has stored.
+    /// Sends consecutive REDs to the actuator. Returns the last RED that the actuator has stored.
     async fn red(&self, segment: &[Envelope]) -> Result<Head, DeliveryError> {
         let request = v1::RedRequest { segment: segment.iter().map(Canonical::to_canonical).collect() };
         let mut client = self.actuator.clone();
@@ -120,8 +120,8 @@ impl DeliveryClients {
         let _ = read_answer(answer, "test pulse");
     }
 
-    /// Sends a command to one node. The node holds a RED as soon as it has read it, whatever it
-    /// answers. A node without an address is skipped and not counted.
+    /// Sends a command to one node. The answer is only counted in the metrics, because a node blocks a RED's
+    /// scope as soon as it has read the RED, whatever it answers. A node without an address is skipped and not counted.
     async fn submit(&self, node: NodeId, command: &RawCommand, metrics: &SentinelMetrics) {
         let Some((name, mut client)) = self.node(node) else {
             return;
@@ -158,6 +158,7 @@ fn clients(
     Ok(clients)
 }
 
+/// Returns the message of a successful call, or logs why the call failed. `what` identifies the call in the log.
 fn read_answer<T>(
     answer: Result<Result<tonic::Response<T>, tonic::Status>, world::DeadlinePassed>,
     what: &str,
@@ -184,8 +185,8 @@ fn parse_head(number: u64, root: &[u8]) -> Result<Head, DeliveryError> {
     Ok(Head { number: OutboxEpoch(number), root: Digest(root) })
 }
 
-/// Starts a delivery in a task of its own, so that a receiver that does not answer delays no other
-/// one.
+/// Starts a delivery in a task of its own, so that a silent receiver does not delay the others.
+/// `stored` is the last RED that the actuator has acknowledged so far. Its answer is checked against that number.
 pub(crate) fn dispatch<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch, delivery: Delivery) {
     world::spawn(deliver(context, stored, delivery));
 }

@@ -1,5 +1,6 @@
-//! Carries out the effects of judge and outbox in their order: first the durable write, then the
-//! answer or the delivery.
+//! Does the I/O for the judge and the outbox, which are pure and return their work as lists of *effects*.
+//! `context` calls this file while it holds the lock on the state. The effects run in their order: first the
+//! durable write, then the answer or the delivery.
 //!
 //! If a `Persist` fails, no later effect is carried out, and the alarm ends the process.
 
@@ -20,8 +21,8 @@ use crate::delivery;
 use crate::metrics::{Cause, SILENT};
 use crate::store::{self, JudgementChange, StoredDataError};
 
-/// Carries out the effects of the outbox. `stored` is the last RED that the actuator has acknowledged. A delivery gets
-/// it here, so that it need not wait for the state behind a ballot.
+/// Carries out the effects of the outbox. `stored` is the last RED that the actuator has acknowledged. Each delivery
+/// gets this number as an argument. Otherwise the delivery would have to lock the state, and could wait for a verdict.
 pub(crate) async fn run_outbox<S: Store>(
     context: &Arc<SentinelContext<S>>,
     stored: OutboxEpoch,
@@ -56,9 +57,10 @@ pub(crate) async fn run_judge<S: Store>(
     state: &mut SentinelState,
     effects: Vec<verdict::Effect>,
 ) -> Result<Result<Envelope, Silence>, Stopping> {
-    // A placeholder, which `State` or `Silent` replaces.
+    // A placeholder, which the effect `State` (a verdict) or `Silent` (no verdict) replaces.
     let mut answer = Err(Silence::NotAFreeze);
-    // Changes that follow each other share one sync.
+    // Consecutive changes of judgements are collected, so that they share one sync. They are stored before any
+    // other effect runs.
     let mut changes = Vec::new();
     for effect in effects {
         let is_change = matches!(effect, verdict::Effect::Persist(_) | verdict::Effect::Forget(_));

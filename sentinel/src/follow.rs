@@ -1,5 +1,6 @@
-//! Tasks beside the service: beats, test pulses, repeated deliveries, and reading the journal. A
-//! *beat* is a signed sign of life. A *test pulse* goes the way of a RED and stops nothing.
+//! The sentinel's background tasks: beats, test pulses, metrics, repeated deliveries, and reading the journal.
+//! `process` starts them. A *beat* is a signed sign of life. A *test pulse* takes the same path as a RED, but
+//! stops nothing. A task's `condition` is its part of the readiness check.
 //!
 //! ```text
 //!   every 250 ms ─▶ beat ─▶ actuator ─▶ the last RED that it has stored
@@ -30,7 +31,7 @@ use crate::context::SentinelContext;
 use crate::delivery::DeliveryError;
 use crate::metrics::CallOutcome;
 
-/// How often the metrics are updated. Ages grow without any event.
+/// How often the metrics are updated. This needs a timer, because the reported ages grow without any event.
 const METRICS_INTERVAL: Duration = Duration::from_millis(250);
 /// Pause between two beats. The actuator calls the sentinel silent after one second.
 const BEAT_INTERVAL: Duration = Duration::from_millis(250);
@@ -49,9 +50,11 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this many leaves the position is stored, even without a relevant leaf.
 const LEAVES_PER_SAVE: u64 = 1_024;
 
-/// Sends beats until the state is gone. If the actuator has lost a RED that it had stored, the
-/// condition stays unmet until the next start. Its disk went back in time, and people must find out
-/// why.
+/// Sends beats until the sentinel exits. The actuator's answers contain the REDs of former sentinels, and
+/// this task first *inherits* those: it raises them again if the journal lacks them.
+///
+/// If the actuator has lost a RED that it had stored, the condition stays unmet until the next start. The
+/// actuator's disk went back in time, and people must find out why.
 pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
     let mut has_inherited = false;
     loop {
@@ -59,7 +62,7 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
             return;
         };
         let Ok(beat) = beat else {
-            // Without beats the actuator denies everything.
+            // Signing has failed. Skipping the beat is safe, because without beats the actuator denies everything.
             world::sleep(BEAT_INTERVAL).await;
             continue;
         };
@@ -87,9 +90,11 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
     }
 }
 
-/// Sends test pulses and checks the signals until the state is gone. A signal can trip by time
-/// alone. `has_pulses` says whether the journal has accepted test pulses since its genesis. If not,
-/// it accepts them only after its feature level is raised, so a missing first pulse is no fault.
+/// Sends test pulses and checks the signals until the sentinel exits. The signals need this regular check,
+/// because a signal can become stale without any input.
+///
+/// `has_pulses` says whether the journal has accepted test pulses since its genesis. If not, it accepts them only
+/// after its feature level is raised, so a missing first pulse is no fault.
 pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition, has_pulses: bool) {
     while let Ok((pulse, age)) = context.pulse().await {
         match age {
@@ -162,7 +167,7 @@ async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -
         world::spawn(async move {
             let status = nodes.status(&node, nonce, None, COMPARE_TIMEOUT).await;
             if status.is_ok() {
-                // If the state is gone, no reading is needed.
+                // A heartbeat always has the value 0. This fails only if the sentinel is exiting.
                 let _ = context.handle_own_reading(signal, 0).await;
             }
         });
@@ -170,7 +175,8 @@ async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -
     Ok(())
 }
 
-/// Reads the journal until the state is gone. `actuator` takes the pins of each new roster.
+/// Reads the journal until the sentinel exits, and regularly asks the watched nodes for a heartbeat. Updates
+/// `actuator` with the actuator's pins from each new roster.
 pub(crate) async fn journal<S: Store>(
     context: Arc<SentinelContext<S>>,
     mut follower: Follower,
@@ -228,14 +234,16 @@ fn proven_events(batch: &Batch) -> Vec<&ProvenEvent> {
     proven.collect()
 }
 
-/// The events in order. Decisions that follow each other are one group, because they share a sync.
-/// Every other event is alone.
+/// Splits the events into groups, and keeps their order. Consecutive decisions form one group, so that they can
+/// share a disk sync. Every other event is a group of its own.
 fn grouped_events<'a, 'b>(events: &'a [&'b ProvenEvent]) -> Vec<&'a [&'b ProvenEvent]> {
     let is_decision = |it: &ProvenEvent| matches!(it.event(), Event::Authorized(_));
     let groups = events.chunk_by(|earlier, later| is_decision(earlier) && is_decision(later));
     groups.collect()
 }
 
+/// Applies the events and the new roster of a batch, and stores the read position if necessary. Ends the process
+/// if the journal has begun a new history, or if an act of the root has raised the organism epoch.
 async fn apply_batch<S: Store>(
     context: &Arc<SentinelContext<S>>,
     batch: &Batch,
@@ -271,8 +279,9 @@ async fn apply_batch<S: Store>(
     Ok(())
 }
 
-/// Compares what was read with the end of the journal at a majority of nodes. Returns `false` if
-/// leaves are missing.
+/// Compares what was read with the end of the journal at a majority of nodes. If the sentinel has
+/// caught up, also compares the outbox with the last RED that the journal has latched in order. Returns `false`
+/// if no majority answers, or if the sentinel still lacks leaves.
 async fn compare<S: Store>(context: &Arc<SentinelContext<S>>, follower: &mut Follower) -> Result<bool, Stopping> {
     let nonce = context.draw().await?;
     let point = match follower.read_point(nonce, COMPARE_TIMEOUT).await {

@@ -1,13 +1,15 @@
-//! Takes the sentinel into a new history of the journal.
+//! Adjusts the sentinel to a new history of the journal, which begins with each recovery. The *trust* is the
+//! roster and epochs in force, and says which history is current.
 //!
 //! ```text
-//!   the journal goes on in a later history ─▶ store the trust, end ─▶ start: position, officers, outbox
+//!   a later history is proven ─▶ store the trust, exit ─▶ next start: adjust read position, officers, outbox
 //! ```
 //!
 //! The nodes may have lost leaves that this sentinel has read. A running sentinel therefore only
-//! stores the new trust. The next start reads again from the last common leaf, and the outbox signs
-//! the REDs in force again before anything else happens. Position and outbox each store the history
-//! that they have entered. So a crash between two writes leaves neither behind.
+//! stores the new trust, and exits. The next start reads again from the last leaf that both histories share,
+//! and the outbox signs the REDs in force again before anything else happens. The read position and the outbox
+//! each record which history they have entered. So after a crash between their two writes, the next start adjusts
+//! whichever of them is still in the old history.
 
 use redlatch_base::world;
 use redlatch_link::follow::Trust;
@@ -20,13 +22,14 @@ use crate::context::{NOTHING_KNOWN, SentinelContext};
 use crate::driver;
 use crate::store::{self, KnownV1, Stored, StoredDataError};
 
-/// Position of an officer whose last change is lost. Every leaf about a subject is later than this
-/// one, so it replaces the lost change. Until then the lost change counts: in doubt a stop is
-/// obeyed.
+/// The leaf position that an officer's record gets if a recovery has lost the officer's last change. Every real
+/// leaf about a subject has a higher position, so any such leaf replaces the record. Until then the lost change
+/// stays valid, because in doubt the sentinel obeys an order to stop.
 const LOST_CHANGE: u64 = 1;
 
-/// The sentinel's knowledge of the journal when it starts. It is stored with the next leaf. Only the
-/// officers and former REDs that rest on lost leaves are changed here.
+/// Returns the sentinel's knowledge of the journal when it starts, adjusted to a new history if one has begun.
+/// The result is stored later, when the next leaf is read. This function writes only what depends on lost
+/// leaves: the records of officers, and which REDs of former sentinels the journal has latched.
 pub(crate) async fn known_at_start<S: Store>(
     store: &S,
     stored: &mut Stored,
@@ -51,7 +54,7 @@ pub(crate) async fn known_at_start<S: Store>(
     let next = if lost_changes.is_empty() {
         known.next.min(history_start)
     } else {
-        // The journal may have an earlier change of these officers.
+        // Read the whole journal again, because it may have an earlier change of these officers.
         0
     };
     let store = store.clone();

@@ -8,11 +8,11 @@
 //! ```
 //!
 //! [`SentinelProcess`] runs the whole sentinel over any store, in the real and in the simulated
-//! world. `main` adds the configuration file, redb, diagnostics, logs and signals. The sentinel can
-//! raise a RED alone, without a node, a quorum or the network.
+//! world. `main` adds the configuration file, the database (redb), diagnostics, logs and signal handling. The sentinel
+//! can raise a RED alone, without a node, a quorum or the network.
 //!
 //! The sentinel does not authorize anything: a decision needs more than its GREEN. Its rules come
-//! from its own configuration. It accepts freezes, latches and ends of stops only with receipts,
+//! from its own configuration. It accepts frozen intents, latches and ends of stops only with receipts,
 //! and trusts no single node.
 
 #![forbid(unsafe_code)]

@@ -1,5 +1,5 @@
-//! The sentinel's metrics, under the names in docs/reference/metrics.md. The sentinel decides nothing by
-//! them.
+//! The sentinel's metrics, under the names in docs/reference/metrics.md. No verdict or RED depends
+//! on them. This file also builds the short status report that callers of the sentinel get.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -209,7 +209,8 @@ impl SentinelMetrics {
         self.beats(outcome).increment();
     }
 
-    /// Updates the metrics of the outbox, and all ages.
+    /// Updates the metrics of the outbox, and the age of the last answered beat. `head` is the number of the last
+    /// RED, and `open` lists the REDs whose stop is not complete or not acknowledged.
     pub(crate) fn update_metrics(&self, head: OutboxEpoch, open: &[OutboxEpoch]) {
         let now = Monotonic::now();
         let mut times = self.lock();
@@ -226,7 +227,8 @@ impl SentinelMetrics {
         self.beat_age.set(beat.as_millis());
     }
 
-    /// What the sentinel tells every caller. `unsound_reason` says why the outbox allows no GREEN.
+    /// Builds the status report for callers: the number of open REDs, and why the sentinel is not ready.
+    /// `unsound_reason` says why the outbox allows no GREEN.
     pub(crate) fn report(&self, unsound_reason: Option<&str>) -> PartyReport {
         let times = self.lock();
         let is_unanswered = times.beat.elapsed() > BEAT_AGE_MAX;

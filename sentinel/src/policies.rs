@@ -1,4 +1,5 @@
-//! Cedar policies of the sentinel's operator. An intent that no policy permits is withheld.
+//! Reads and evaluates the optional Cedar policies that an operator configures for the sentinel. They apply in
+//! addition to the sentinel's rules: an intent that the policies do not permit is withheld.
 
 use std::path::Path;
 
@@ -30,7 +31,7 @@ pub fn parse(bytes: &[u8]) -> Result<Policies, SetupFailure> {
     text::parse(bytes, "//", parse).map_err(|fault| SetupFailure::setting("rules.policies", fault))
 }
 
-/// Evaluates the policies for a frozen intent. If a policy fails, the sentinel gives no verdict. A
+/// Evaluates the policies for a frozen intent. If evaluating a policy fails, there is no verdict. A
 /// WITHHELD would be final, and would outlive the mistake in the policy.
 pub(crate) fn judge(
     policies: &Policies,
@@ -38,7 +39,8 @@ pub(crate) fn judge(
     intent: &SovereignActionIntentV1,
     frozen_at: u64,
 ) -> Finding {
-    // Each part of an admission must be permitted as if it were proposed alone.
+    // An action can bundle other actions, as an admission bundles keys and a grant. Each such part must be
+    // permitted as if it were proposed alone. The strictest finding wins.
     let parts = intent.payload.parts().into_iter().map(|payload| {
         let part = SovereignActionIntentV1 { action: payload.class(), payload, ..intent.clone() };
         judge_action(policies, digest, &part, frozen_at)

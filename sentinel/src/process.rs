@@ -1,12 +1,15 @@
-//! A whole sentinel over any store. Its parts start in this order:
+//! Starts and runs a whole sentinel, over any store. Both `shell` and the simulator use this file. The
+//! parts start in this order:
 //!
 //! ```text
-//!   the roster's sentinel? ─▶ outbox opened, new writer generation stored ─▶ server, beats, repeats, journal
-//!     └─ not yet: the journal is followed until an act of the root names it
+//!   does the stored roster name this process? ─▶ open the outbox, store a new writer generation ─▶ server, tasks
+//!     └─ no: read the journal to its end, and check the roster that is in force there
 //! ```
 //!
-//! The start waits for no other process, with one exception: a replacement first asks the nodes
-//! whether the root has named it. A sentinel that runs alone accepts orders, but states no GREEN.
+//! The start waits for no other process, with one exception: a *replacement*, a sentinel that takes over from
+//! a lost one, first asks the nodes whether the root has named it. A sentinel that reaches no other process
+//! accepts orders to stop, but gives no GREEN. The *writer generation* counts the processes that have opened the
+//! outbox.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -58,7 +61,7 @@ pub struct SentinelParts<S> {
     pub policy: Policy,
     /// Signs verdicts, REDs, beats and acknowledgements.
     pub key: SigningKey,
-    /// The build and policy that the process runs as.
+    /// The build and policy of this process. They must match the pins in the roster.
     pub runs_as: ReportedPins,
     /// The rules for verdicts and REDs.
     pub rules: Rules,
@@ -142,10 +145,10 @@ impl SentinelProcess {
         let party_service = PartyService { credentials, own: runs_as, caller: None };
         let (context, generation) = assemble(parts, start_state, &genesis, &dialer).await?;
         let follower = follower(&context, &dialer, &node_addresses).await?;
-        let (report, reported) = watch::channel(Default::default());
+        let (report_sender, report_receiver) = watch::channel(Default::default());
         let routes = Routes::new()
             .service(SentinelService::server(Arc::clone(&context)))
-            .service(party_service.reporting(reported));
+            .service(party_service.reporting(report_receiver));
         let mut running = Running::default();
         running.serve(listener, routes);
         let alarm = context.alarm.clone();
@@ -154,7 +157,7 @@ impl SentinelProcess {
         let has_pulses = genesis.feature_level >= PROOF_LEVEL;
         let prove = follow::prove(Arc::clone(&context), conditions.stop_path, has_pulses);
         running.spawn(prove);
-        running.spawn(follow::update_metrics(Arc::clone(&context), conditions.outbox, report));
+        running.spawn(follow::update_metrics(Arc::clone(&context), conditions.outbox, report_sender));
         let actuator = ExpectedParty::new(actuator, genesis.kind);
         running.spawn(monitor_party(actuator_link, runs_as, actuator.clone(), conditions.pins));
         let journal = follow::journal(Arc::clone(&context), follower, actuator, conditions.journal);
@@ -201,7 +204,7 @@ async fn follower<S: Store>(
 /// organism.
 ///
 /// # Errors
-/// [`StartFailure`] that says what does not belong to the rest.
+/// [`StartFailure`] that says which of the three does not match the others.
 pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,
@@ -215,7 +218,7 @@ pub(crate) fn own_genesis(
     Ok(genesis)
 }
 
-/// The stored data and the trust of a sentinel at its start.
+/// What a sentinel starts with: its stored data, and its *trust*, which has the roster and epochs in force.
 struct StartState {
     stored: Stored,
     trust: Trust,
@@ -231,10 +234,10 @@ async fn load_start_state<S: Store>(
 ) -> Result<StartState, StartFailure> {
     let store = parts.store.clone();
     let stored = world::blocking(move || store::stored(&store)).await?;
-    let own = parts.key.public_key();
-    // The first version did not store the owner. Such a store belongs to the genesis' sentinel.
+    let own_key = parts.key.public_key();
+    // A store of the first release records no owner. Such a store belongs to the sentinel in the genesis.
     let owner = stored.owner.unwrap_or(genesis.roster.sentinel.key);
-    if !stored.is_new && owner != own {
+    if !stored.is_new && owner != own_key {
         return Err(StartFailure::OtherSentinelsStore);
     }
     let trust = Trust::resume(parts.policy.clone(), genesis, stored.trust.clone())
@@ -243,13 +246,14 @@ async fn load_start_state<S: Store>(
     let mut follower = Follower::new(dialer, &parts.nodes, trust, next)?;
     let runs_as = parts.runs_as;
     let kind = genesis.kind;
-    let is_as_pinned = |roster: &RosterV1| roster.sentinel.key == own && runs_as.check(&roster.sentinel, kind).is_ok();
+    let is_as_pinned =
+        |roster: &RosterV1| roster.sentinel.key == own_key && runs_as.check(&roster.sentinel, kind).is_ok();
     let asks_nodes = !is_as_pinned(&follower.trust().in_force().roster);
     if asks_nodes {
         journal_condition
             .unmet("no known roster names this key, build and policy; asking the nodes for a later roster");
         catch_up_and_check(&mut follower, is_as_pinned, &mut parts.rng).await;
-        if follower.trust().in_force().roster.sentinel.key != own {
+        if follower.trust().in_force().roster.sentinel.key != own_key {
             return Err(StartFailure::WrongKey);
         }
     }
@@ -262,11 +266,13 @@ async fn load_start_state<S: Store>(
     runs_as.check(pinned, kind)?;
     let new_trust = asks_nodes.then(|| trust.kept().clone());
     let store = parts.store.clone();
-    world::blocking(move || store::own(&store, &own, new_trust.as_ref())).await?;
+    world::blocking(move || store::own(&store, &own_key, new_trust.as_ref())).await?;
     let has_replacement = trust.in_force().roster.replacement().is_some();
     if has_replacement || genesis.feature_level >= REPLACEMENT_LEVEL {
+        // From here on, an admitted gate, runner or brain is accepted only with the key of its admission.
         dialer.directory().pin_services();
     }
+    // A new sentinel may be a successor. It must then raise the REDs of its predecessor that the journal lacks.
     if stored.is_new && has_replacement {
         let store = parts.store.clone();
         world::blocking(move || store::begin_inheriting(&store)).await?;
@@ -274,8 +280,8 @@ async fn load_start_state<S: Store>(
     Ok(StartState { stored, trust })
 }
 
-/// Builds the state from the store, and the parts around it. Returns them with the outbox's new
-/// writer generation, which is stored.
+/// Builds the shared context from the stored data, and opens the outbox. Also returns the outbox's new
+/// writer generation, which is already stored.
 async fn assemble<S: Store>(
     parts: SentinelParts<S>,
     start_state: StartState,
@@ -340,10 +346,11 @@ async fn assemble<S: Store>(
     Ok((context, generation))
 }
 
-/// Opens the stored outbox. An empty store belongs to a new sentinel. If its outbox was deleted,
-/// the journal and the actuator still remember the last RED, and the outbox is compared with them.
-/// If the outbox is missing or unreadable in a store with other data, the new outbox is marked as
-/// damaged. If the journal has begun a new history, the outbox enters it here.
+/// Opens the stored outbox. If the journal has begun a new history, the outbox enters that history here.
+///
+/// An empty store gets a new outbox, as for a new sentinel. That is safe even if an earlier store was deleted:
+/// the journal and the actuator still remember the last RED, and the outbox is compared with them. If the outbox
+/// is missing or unreadable in a store with other data, the new outbox is marked as damaged.
 fn open_outbox(
     stored: &Stored,
     key: &SigningKey,
@@ -354,7 +361,9 @@ fn open_outbox(
     let nodes = trust.in_force().roster.nodes.iter();
     let nodes: Vec<NodeId> = nodes.map(|it| it.node_id).collect();
     let writer = || Writer { scope: trust.scope(), key: key.clone(), nodes: nodes.clone(), others: others.clone() };
-    let mut outbox = match Outbox::open(writer(), &stored.outbox, 0, effects) {
+    // The sentinel's clock counts milliseconds since its start.
+    let now = 0;
+    let mut outbox = match Outbox::open(writer(), &stored.outbox, now, effects) {
         Ok(outbox) => outbox,
         Err(Corrupt::Missing) if stored.is_new => Outbox::first(writer(), effects),
         Err(corrupt) => {
@@ -363,7 +372,7 @@ fn open_outbox(
         }
     };
     if let Some(start) = trust.history_start() {
-        outbox.enter_history(start, 0, effects);
+        outbox.enter_history(start, now, effects);
     }
     outbox
 }

@@ -7,14 +7,16 @@
 //!                          \____________ readers see both ________________/
 //!
 //!   kill        the process ends, the operating system lives: pending stays
-//!   power_loss  durable, and as many of the oldest pending batches as the caller says
+//!   power_loss  durable stays, and so do as many of the oldest pending batches as the caller says
 //!   damage      power loss that tears what was not synced: only `open_cutting` opens the disk
 //!   rollback    an earlier durable image, as a restored VM snapshot would give
 //! ```
 //!
 //! The disk outlives the node. [`SimDisk`] is the disk, and [`SimEngine`] is one process that has
-//! opened it. It does not simulate failing reads or flipped bits in synced data. The tests of the
-//! real engine damage files for that.
+//! opened it. The *log* is the engine's write-ahead log, and a *family* is one of its key spaces.
+//!
+//! Failing reads and flipped bits in synced data are not simulated. The tests of the real engine
+//! cover those faults by damaging files.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -27,8 +29,8 @@ use tokio::sync::oneshot;
 use super::format::{self, FORMAT_KEY};
 use super::{Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFault, WriteBatch};
 
-/// Returns how long the next fsync takes. In the simulated world it uses the node's own random
-/// source. Elsewhere the duration is ignored.
+/// Returns how long the next fsync takes. In the simulator, the closure uses the node's own random
+/// source. Outside the simulator the duration is ignored.
 pub type SyncDelay = Box<dyn FnMut() -> Duration + Send>;
 
 /// What a failed write leaves on the disk.
@@ -40,7 +42,7 @@ pub enum FailedWrite {
     Present,
 }
 
-/// The durable content of a disk. The disk can be set back to it.
+/// The durable content of a disk. `SimDisk::rollback` sets a disk back to this content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image(Families);
 
@@ -50,6 +52,7 @@ pub struct SimDisk {
     disk: Arc<Mutex<Disk>>,
 }
 
+/// The rows of all families, and the total size of their keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Families {
     maps: [BTreeMap<Vec<u8>, Vec<u8>>; Family::ALL.len()],
@@ -60,23 +63,30 @@ struct Disk {
     /// What a reader sees: `durable` with all pending batches applied.
     visible: Families,
     durable: Families,
-    /// Batches that are written and not durable yet, oldest first. The length is `written -
-    /// synced`.
+    /// Batches that are written and not durable yet, oldest first. There are `written - synced` of them.
     pending: VecDeque<WriteBatch>,
+    /// Number of batches that were written.
     written: u64,
+    /// Number of batches that are durable.
     synced: u64,
-    /// A failed fsync has dropped the data after this batch. Later fsyncs report success but do not
-    /// restore it.
+    /// Set when an fsync fails, to the number of batches that were durable then. All batches after those are lost.
+    /// Later fsyncs report success, but do not make the lost batches durable.
     lost_after: Option<u64>,
     /// Whether a record in the unsynced end of the log is torn.
     damaged: bool,
-    /// Grows when the process that opened the disk ends. Calls with an earlier number fail.
+    /// Identifies the process that has opened the disk. The number grows when that process ends, and calls with an
+    /// earlier number fail.
     boot: u64,
+    /// Has a strong reference while an engine has the disk open.
     open: Weak<()>,
+    /// Most bytes of keys and values that fit on the disk. `None` means no limit.
     budget: Option<u64>,
+    /// How many of the next fsyncs fail.
     sync_failures: u32,
+    /// How many of the next writes fail, and what each of them leaves on the disk.
     write_failures: (u32, FailedWrite),
     delay: SyncDelay,
+    /// `Some` while a test blocks fsyncs. Each sender releases one waiting fsync.
     blocked_syncs: Option<Vec<oneshot::Sender<()>>>,
     syncs: u64,
 }
@@ -167,19 +177,20 @@ impl SimDisk {
         }
     }
 
-    /// Opens the disk for one process, as the real engine opens its directory: one process at a
-    /// time, and the format is checked first. Everything that recovery shows is made durable before
-    /// that.
+    /// Opens the disk for one process. As with the real engine, only one process can have it open at a
+    /// time, and the format record is checked. Unsynced batches that the previous process has left are
+    /// made durable first, so a power loss cannot take back what the new process reads.
     ///
     /// # Errors
-    /// `Locked` if another engine is open. `Corrupt` if the log is damaged. Also the faults of the
-    /// format record.
+    /// `Locked` if another engine is open. `Corrupt` if the log is damaged. `NewerFormat`, `OlderFormat`
+    /// or `Corrupt` if this release does not accept the format record.
     pub fn open(&self) -> Result<SimEngine, StorageFault> {
         self.open_with(None)
     }
 
-    /// Like [`SimDisk::open`], but cuts a damaged log before the damage, and then stores `mark`
-    /// durably. A disk without damage gets no mark.
+    /// Like [`SimDisk::open`], but also opens a damaged log, by cutting off its damaged end. It then stores
+    /// the batch `mark` durably, so that the caller can tell later that the log was cut. On a disk
+    /// without damage, `mark` is not stored.
     ///
     /// # Errors
     /// As [`SimDisk::open`], except for a damaged log.
@@ -197,8 +208,8 @@ impl SimDisk {
             return Err(StorageFault::damaged_log(detail));
         }
         disk.end_process();
-        let all = disk.written;
-        disk.make_durable(all);
+        let all_written = disk.written;
+        disk.make_durable(all_written);
         if disk.visible.is_empty() {
             let mut format_batch = WriteBatch::new();
             format_batch.put(Family::Meta, FORMAT_KEY, FormatRecord::CURRENT.to_bytes());
@@ -221,7 +232,7 @@ impl SimDisk {
     }
 
     /// Kills the process (SIGKILL), while the operating system keeps running. Unsynced batches
-    /// stay, except those whose fsync has failed. Handles and running fsyncs become void.
+    /// stay, except those whose fsync has failed. Running fsyncs fail, and so do later calls of the old engine.
     pub fn kill(&self) {
         self.lock().end_process();
     }
@@ -240,9 +251,11 @@ impl SimDisk {
         lost
     }
 
-    /// Cuts the power and tears the unsynced data, as zeros or a flipped bit do. Like the real
-    /// engine, this one then opens only by [`SimDisk::open_cutting`], because the same damage could
-    /// have hit acknowledged data. Returns whether there was unsynced data.
+    /// Cuts the power and corrupts the unsynced data, as zeroed bytes or a flipped bit would. Returns
+    /// whether the disk is damaged afterwards: without unsynced data there is nothing to corrupt.
+    ///
+    /// As with the real engine, only [`SimDisk::open_cutting`] opens a damaged disk, because the same
+    /// damage could have hit acknowledged data.
     pub fn damage(&self) -> bool {
         let mut disk = self.lock();
         disk.damaged |= !disk.pending.is_empty();
@@ -291,9 +304,9 @@ impl SimDisk {
         self.lock().sync_failures = count;
     }
 
-    /// Makes the next `count` writes fail.
-    pub fn fail_writes(&self, count: u32, left: FailedWrite) {
-        self.lock().write_failures = (count, left);
+    /// Makes the next `count` writes fail. `left_on_disk` says whether their bytes reach the file anyway.
+    pub fn fail_writes(&self, count: u32, left_on_disk: FailedWrite) {
+        self.lock().write_failures = (count, left_on_disk);
     }
 
     /// Limits the disk to `bytes` of keys and values. `None` removes the limit.
@@ -325,18 +338,18 @@ impl SimDisk {
     }
 }
 
-/// Calls of the process that has opened the disk. The boot number identifies it.
+/// Calls of the process that has opened the disk. The argument `boot` identifies that process.
 impl SimDisk {
     /// Appends a batch to the write-ahead log.
     pub(super) fn append_batch(&self, boot: u64, batch: WriteBatch) -> Result<(), StorageFault> {
         let mut disk = self.lock();
         disk.check_boot(boot, "writing")?;
-        let (failures, left) = &mut disk.write_failures;
+        let (failures, left_on_disk) = &mut disk.write_failures;
         let failing = *failures > 0;
         if failing {
             *failures -= 1;
         }
-        if !failing || *left == FailedWrite::Present {
+        if !failing || *left_on_disk == FailedWrite::Present {
             disk.check_budget(&batch)?;
             disk.visible.apply(&batch);
             disk.pending.push_back(batch);
@@ -345,11 +358,11 @@ impl SimDisk {
         if failing { Err(io("writing", "simulated EIO")) } else { Ok(()) }
     }
 
-    /// Runs one fsync of the write-ahead log. It takes the disk's delay.
+    /// Runs one fsync of the write-ahead log. The fsync lasts as long as the disk's `SyncDelay` says.
     pub(super) async fn sync(&self, boot: u64) -> Result<(), StorageFault> {
         let (upto, delay, gate) = self.lock().begin_sync(boot)?;
         if let Some(gate) = gate {
-            // If the disk is dropped, the gate closes and nothing waits for ever.
+            // Dropping the sender also ends this wait. That happens when the process ends.
             let _ = gate.await;
         }
         pause(delay).await;
@@ -383,16 +396,19 @@ impl Disk {
         }
     }
 
+    /// Begins an fsync. Returns the number of batches that it covers, its duration, and a receiver to wait on if a
+    /// test blocks fsyncs.
     fn begin_sync(&mut self, boot: u64) -> Result<(u64, Duration, Option<oneshot::Receiver<()>>), StorageFault> {
         self.check_boot(boot, "syncing")?;
         let gate = self.blocked_syncs.as_mut().map(|blocked_syncs| {
-            let (open, gate) = oneshot::channel();
-            blocked_syncs.push(open);
+            let (sender, gate) = oneshot::channel();
+            blocked_syncs.push(sender);
             gate
         });
         Ok((self.written, (self.delay)(), gate))
     }
 
+    /// Ends an fsync that covers the first `upto` batches. Batches that a failed fsync has lost do not become durable.
     fn end_sync(&mut self, boot: u64, upto: u64) -> Result<(), StorageFault> {
         self.check_boot(boot, "syncing")?;
         if self.sync_failures > 0 {
@@ -405,8 +421,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes the batches up to position `upto` durable. If two fsyncs end out of order, the later
-    /// one has already done the work of both.
+    /// Makes the batches up to position `upto` durable. If two fsyncs end out of order, the fsync
+    /// that began later has already done the work of both.
     fn make_durable(&mut self, upto: u64) {
         while self.synced < upto {
             let Some(batch) = self.pending.pop_front() else {
@@ -425,13 +441,14 @@ impl Disk {
         self.lost_after = None;
     }
 
+    /// Ends the process that has the disk open. If one of its fsyncs has failed, the unsynced batches are dropped.
     fn end_process(&mut self) {
         if self.lost_after.is_some() {
             self.drop_unsynced();
         }
         self.boot += 1;
         self.open = Weak::new();
-        // Tasks that wait for a blocked fsync must learn that it is void.
+        // Dropping the senders wakes the blocked fsyncs, which then fail because `boot` has changed.
         if let Some(blocked_syncs) = &mut self.blocked_syncs {
             blocked_syncs.clear();
         }
@@ -457,6 +474,7 @@ async fn pause(_: Duration) {}
 pub struct SimEngine {
     disk: SimDisk,
     boot: u64,
+    /// Keeps the first fault ("blows"), and then makes every later call fail.
     fuse: Arc<Fuse>,
     /// The disk is locked while a clone of this exists.
     _process: Arc<()>,
@@ -509,13 +527,14 @@ impl Engine for SimEngine {
         batch: WriteBatch,
         durability: Durability,
     ) -> impl Future<Output = Result<(), StorageFault>> + Send + 'static {
-        let placed = self
+        // The batch is appended before the future is polled, so writes keep the order of their calls.
+        let appended = self
             .fuse
             .check()
             .and_then(|()| self.disk.append_batch(self.boot, batch).map_err(|fault| self.fuse.blow(fault)));
         let this = self.clone();
         async move {
-            placed?;
+            appended?;
             if durability == Durability::Synced {
                 this.disk.sync(this.boot).await.map_err(|fault| this.fuse.blow(fault))?;
             }

@@ -1,9 +1,9 @@
 //! Tests of the promises of [`Engine`]. Each promise has a named check. The checks run on the real
 //! engine, on the simulated one, and on engines that each break one promise on purpose. The suite
-//! must catch each of those.
+//! must catch each of those broken engines, which are in `mutants`.
 //!
 //! Checks that need a power loss or a failing disk run on simulated disks only.
-//! `tests/sync_before_ack.rs` shows by system calls that the real engine syncs before it answers.
+//! `tests/sync_before_ack.rs` watches the system calls to show that the real engine syncs before it answers.
 
 use futures::FutureExt;
 use futures::executor::block_on;
@@ -13,10 +13,11 @@ use super::*;
 
 mod mutants;
 
-/// A store that can be opened repeatedly.
+/// The store under test. A check can open it repeatedly, as successive processes would.
 trait Rig {
     type Engine: Engine + std::fmt::Debug;
     fn open(&self) -> Result<Self::Engine, StorageFault>;
+    /// The simulated disk under the engine. `None` for the real engine.
     fn disk(&self) -> Option<&SimDisk>;
 }
 
@@ -30,8 +31,10 @@ impl Rig for SimDisk {
     }
 }
 
+/// The result of a check. The error says which expectation was not met.
 type Verdict = Result<(), String>;
 
+/// The name and function of a check. The variant says which kind of disk the check needs.
 enum Check<R> {
     AnyDisk(&'static str, fn(&R) -> Verdict),
     SimulatedDisk(&'static str, fn(&R, &SimDisk) -> Verdict),
@@ -70,7 +73,8 @@ fn checks<R: Rig>() -> Vec<Check<R>> {
     ]
 }
 
-/// Runs every check that the disk allows, each on a new store. Returns the failed ones.
+/// Runs every check that the disk allows, each on a new store. Returns the name and the message of each
+/// failed check.
 fn failures<R: Rig>(new: impl Fn() -> R) -> Vec<(&'static str, String)> {
     let mut failures = Vec::new();
     for check in checks::<R>() {
@@ -258,6 +262,7 @@ fn a_reported_fault_is_final<R: Rig>(rig: &R) -> Verdict {
     refuses_every_call(&engine)
 }
 
+/// Checks that an engine has stopped after a fault: all reads and writes fail, and `failed` resolves.
 fn refuses_every_call(engine: &impl Engine) -> Verdict {
     let is_stopped = |result: Result<(), StorageFault>| matches!(result, Err(StorageFault::Stopped { .. }));
     for durability in [Buffered, Synced] {

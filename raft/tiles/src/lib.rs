@@ -1,6 +1,10 @@
 //! `redlatch-tiles`: a folder with the journal as static files. It is a backup, an export for
 //! auditors, and what a web server can serve.
 //!
+//! A *tile* is one file with up to 256 consecutive hashes or leaves of the journal's Merkle tree. A tile
+//! of leaves is also called a *bundle*. The last tile of a row is *partial* until it is full.
+//! The *survivors* are the nodes that remain after a majority was lost.
+//!
 //! ```text
 //!   a node's archive, `snapshot save` ──▶ TileFolder ──▶ restore, recovery, auditors
 //! ```
@@ -11,8 +15,8 @@
 //! | `tile/…` | hashes and leaves, see [`redlatch_journal::tiles`] |
 //! | `genesis` | the signed genesis |
 //! | `rosters` | receipts of all changes of the roster |
-//! | `act` | the act of the root that began the present history. Absent in the first one |
-//! | `recovery/leaves` | later leaves that survivors of a lost majority had, and where they begin |
+//! | `act` | the act of the root that began the present history. Absent in the first history |
+//! | `recovery/leaves` | leaves after the checkpoint that survivors had, and the position of the first |
 //! | `owner` | the node that writes the folder, if it is a node's archive |
 //!
 //! A writer stores the checkpoint last and then removes outdated partial tiles. So the folder is
@@ -41,15 +45,15 @@ const ACT: &str = "act";
 const SURVIVORS: &str = "recovery/leaves";
 const OWNER: &str = "owner";
 
-/// What to do with a saved journal that is not what was saved.
+/// The advice for an operator if the files of a saved journal were changed after saving.
 pub const CHANGED_HINT: &str =
     "the folder was changed after it was saved: use another backup, and keep this one for an investigation";
 
-/// Leaves that survivors of a lost majority had.
+/// The file `recovery/leaves`: consecutive leaves that the surviving nodes had after a majority was lost.
 #[derive(Debug, Default, Encode, Decode)]
 #[cbor(map)]
 struct SurvivorsV1 {
-    /// Position of the first one.
+    /// Position of the first leaf in the journal.
     #[n(0)]
     first: u64,
     #[n(1)]
@@ -62,7 +66,7 @@ pub enum TileFolderError {
     /// A file is missing, or the system refuses it.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A tile does not have the elements that its path names.
+    /// A tile is cut off, or has another number of elements than its path says.
     #[error("{} is damaged: {why}", path.display())]
     Tile {
         /// The file.
@@ -70,7 +74,7 @@ pub enum TileFolderError {
         /// What is wrong with it.
         why: BadTile,
     },
-    /// Another file of the folder cannot be read.
+    /// A file that is not a tile has invalid content.
     #[error("{} is damaged: {why}", path.display())]
     Damaged {
         /// The file.
@@ -132,7 +136,7 @@ impl TileFolder {
         &self.path
     }
 
-    /// Makes `owner` the only node that writes this folder. It stays the owner for ever.
+    /// Makes `owner` the only node that writes this folder. That node stays the owner for ever.
     ///
     /// # Errors
     /// [`TileFolderError::Taken`] if another node was first.
@@ -154,7 +158,7 @@ impl TileFolder {
         Err(self.taken(found))
     }
 
-    /// Refuses the archive folder of a node. Only that node may write there.
+    /// Checks that this is not the archive folder of a node, because only that node may write there.
     ///
     /// # Errors
     /// [`TileFolderError::Taken`] if a node has claimed the folder.
@@ -212,7 +216,8 @@ impl TileFolder {
     /// [`TileFolderError`] if the file is damaged.
     pub fn rosters(&self) -> Result<Vec<Receipt>, TileFolderError> {
         let links: Vec<Bytes> = self.read_record(ROSTERS).or_else(|error| {
-            // The file is mostly text, so git and similar tools convert its line ends.
+            // The file is mostly text, so git and similar tools may have converted its line ends. Undo that, and
+            // decode again. If this fails too, report the first error.
             let bytes = file::read_file(&self.path.join(ROSTERS))?;
             Canonical::from_canonical(&original_text(&bytes)).map_err(|_| error)
         })?;
@@ -222,7 +227,8 @@ impl TileFolder {
     }
 
     /// Replaces the receipts of all changes of the roster. Also stores the act of the root that
-    /// began the present history, if a receipt has it. Nodes that join later are restored with it.
+    /// began the present history, if one of the receipts contains that act. Restoring a node that joins later needs the
+    /// act.
     pub fn store_rosters(&self, links: &[Receipt]) -> Result<(), TileFolderError> {
         if let Some(act) = links.iter().rev().find_map(recovery_act) {
             self.store(ACT, &act.to_canonical())?;
@@ -247,9 +253,11 @@ impl TileFolder {
         }
     }
 
-    /// The leaves from a position on that survivors of a lost majority had, in order. Nodes and
-    /// witnesses may not have signed them. The journal in the folder may have grown since they were
-    /// stored. There are none if the survivors' first leaf is later.
+    /// Returns the survivors' leaves from position `from` on, in order. These leaves may lack the
+    /// signatures of nodes and witnesses.
+    ///
+    /// The journal in the folder may have grown since the leaves were stored, so those before `from` are
+    /// skipped. If the stored leaves begin after `from`, there would be a gap, and the result is empty.
     ///
     /// # Errors
     /// [`TileFolderError`] if the file is damaged.
@@ -261,13 +269,14 @@ impl TileFolder {
         Ok(later.map(|(_, leaf)| leaf.0).collect())
     }
 
-    /// Replaces the leaves that survivors had after the first `first` leaves of the journal.
+    /// Replaces the stored leaves of the survivors. `first` is the position of the first of `leaves`.
     pub fn store_survivors(&self, first: u64, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let leaves = leaves.iter().cloned().map(Bytes).collect();
         self.store(SURVIVORS, &SurvivorsV1 { first, leaves }.to_canonical())
     }
 
-    /// The hashes of a tile. If only the full tile is there, these are its first ones.
+    /// Reads the hashes of a tile. If a partial tile is requested and only the full tile exists, returns the
+    /// first hashes of the full tile.
     ///
     /// # Errors
     /// [`TileFolderError`] if the tile is missing or damaged.
@@ -279,8 +288,8 @@ impl TileFolder {
         Ok(hashes)
     }
 
-    /// The leaves of a bundle, whether or not one of them is long. If only the full bundle is
-    /// there, these are its first ones.
+    /// Reads the leaves of a bundle, which may be stored in the usual form or in the form for long leaves. If
+    /// a partial bundle is requested and only the full bundle exists, returns the first leaves of the full bundle.
     ///
     /// # Errors
     /// [`TileFolderError`] if the bundle is missing or damaged.
@@ -292,7 +301,8 @@ impl TileFolder {
         Ok(leaves.map(<[u8]>::to_vec).collect())
     }
 
-    /// The first tile of a journal of `size` leaves that is not in the folder.
+    /// Returns the first tile that a journal of `size` leaves needs and that the folder lacks. `None` if no
+    /// tile is missing.
     pub fn first_missing(&self, size: u64) -> Option<Tile> {
         let mut needed = tiles::bundles(0, size).chain(tiles::hash_tiles(0, size));
         let is_there = |tile: &Tile| {
@@ -306,7 +316,8 @@ impl TileFolder {
     pub fn store_leaves(&self, bundle: Tile, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let (content, bytes) = tiles::leaves_to_bytes(leaves);
         self.store(&Tile { content, ..bundle }.to_string(), &bytes)?;
-        // An interrupted run may have stored other leaves in the other form.
+        // A bundle has two possible files: one for usual leaves, and one for long leaves. An interrupted run may
+        // have stored different leaves in the other file, so remove that file.
         let other = match content {
             Content::LongLeaves => Content::Leaves,
             Content::Leaves | Content::Hashes(_) => Content::LongLeaves,
@@ -320,13 +331,13 @@ impl TileFolder {
         self.store(&tile.to_string(), &tiles::hashes_to_bytes(hashes))
     }
 
-    /// Removes the partial tiles of an earlier head of `size` leaves, except those that the head of
-    /// `now` leaves has too.
-    pub fn remove_outdated(&self, size: u64, now: u64) -> Result<(), TileFolderError> {
-        let current: Vec<Tile> = tiles::partial_tiles(now).collect();
-        for tile in tiles::partial_tiles(size).filter(|tile| !current.contains(tile)) {
+    /// Removes the partial tiles that the journal had at `old_size` leaves, except those that it still needs
+    /// at `new_size` leaves.
+    pub fn remove_outdated(&self, old_size: u64, new_size: u64) -> Result<(), TileFolderError> {
+        let current: Vec<Tile> = tiles::partial_tiles(new_size).collect();
+        for tile in tiles::partial_tiles(old_size).filter(|tile| !current.contains(tile)) {
             let path = self.remove(tile)?;
-            // Remove the tile's folder too. This fails while it has other files.
+            // Remove the tile's folder too. If the folder has other files, this fails and the folder stays.
             if let Some(folder) = path.parent() {
                 let _ = fs::remove_dir(folder);
             }
@@ -345,7 +356,8 @@ impl TileFolder {
         }
     }
 
-    /// Reads the first file that has the tile.
+    /// Reads the first existing file among the tile's `candidates`. Returns the tile that this file stores,
+    /// which may be the full one, and the file's bytes and path.
     fn read_tile(&self, tile: Tile) -> Result<(Tile, Vec<u8>, PathBuf), TileFolderError> {
         for (candidate, path) in self.candidates(tile) {
             if let Some(bytes) = file::read_if_exists(&path)? {
@@ -356,8 +368,8 @@ impl TileFolder {
         Err(FileError::Missing { path }.into())
     }
 
-    /// The files that can have a tile: the tile itself, or the full one. A bundle can have long
-    /// leaves.
+    /// The files that can contain a tile's elements: the tile itself, or the full tile at the same position.
+    /// For a bundle, each of the two can also be in the form for long leaves.
     fn candidates(&self, tile: Tile) -> Vec<(Tile, PathBuf)> {
         let contents = match tile.content {
             Content::Hashes(_) => vec![tile.content],
@@ -373,7 +385,7 @@ impl TileFolder {
         candidates
     }
 
-    /// Reads a canonical record. It is the default one if the file is missing.
+    /// Reads a canonical record. Returns `T::default()` if the file is missing.
     fn read_record<T: Canonical + Default>(&self, name: &str) -> Result<T, TileFolderError> {
         let path = self.path.join(name);
         let Some(bytes) = file::read_if_exists(&path)? else {
@@ -392,8 +404,8 @@ impl TileFolder {
     }
 }
 
-/// Undoes what editors and copy tools do to a text: a byte-order mark, CRLF, and another number of
-/// line ends after the last line. The signatures in the text are checked afterwards.
+/// Undoes what editors and copy tools do to a text. Removes a byte-order mark, turns CRLF into LF, and
+/// ends the text with exactly one line end. The signatures in the text are checked afterwards.
 pub fn original_text(bytes: &[u8]) -> Vec<u8> {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let mut text = Vec::with_capacity(bytes.len() + 1);
@@ -416,8 +428,8 @@ fn width(tile: Tile) -> usize {
     usize::try_from(tile.width).unwrap_or(usize::MAX)
 }
 
-/// Creates a folder with its parents. Syncs the name of each new one: otherwise a power loss could
-/// take the folder, and with it files that are synced.
+/// Creates a folder with its parents, and syncs the directory entry of each new folder. Otherwise a power
+/// loss could remove the folder, including the synced files in it.
 fn create_folder(path: &Path) -> Result<(), FileError> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());

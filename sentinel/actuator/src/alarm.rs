@@ -1,4 +1,5 @@
-//! Why an actuator must stop while it runs.
+//! The reasons for which a running actuator must exit. A task that meets such a reason raises the alarm,
+//! and `ActuatorProcess::run` then returns.
 
 /// Why an actuator must stop. The next start continues from its disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -6,8 +7,8 @@ pub enum FatalCause {
     /// A write could not be made durable.
     #[error("the store failed: {0}")]
     Storage(String),
-    /// The offline root has changed pins and organism epoch. The next start uses the stored new
-    /// ones.
+    /// An act of the offline root has changed the pins and the organism epoch. The new values are stored,
+    /// and the next start uses them.
     #[error("the offline root has acted; the next start uses its new roster and pins")]
     RootActed,
 }

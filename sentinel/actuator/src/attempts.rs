@@ -1,8 +1,8 @@
 //! Attempts: carries out the stop of a proven latch.
 //!
-//! A *latch* is the journal's record of a RED, and its *mandate* is what the RED stops. The stop is
-//! a transaction of the journal in four commands. It ends with a *terminal* event. An *attempt* is
-//! one try at this transaction.
+//! A *latch* is the journal's record of a RED, and its *mandate* is what the RED stops. The stop is a transaction of
+//! the journal in four commands. It ends with a *terminal* event. An *attempt* is one try at this transaction. An
+//! attempt is *fenced* once the autonomy epoch has risen, and to *rebase* is to replace an attempt by a new one.
 //!
 //! ```text
 //!   proven latch ─derive─▶ Derived ─Store─▶ Stored ─sign, Prepare─▶ Prepared ─Claim─▶ Claimed ─Finish─▶ done
@@ -10,19 +10,19 @@
 //!                             └─ new attempt ◀─┴── expired, or fenced ─┘
 //! ```
 //!
-//! - An attempt follows from its latch, except for four fresh fields
-//!   ([`SafetyActionIntentV1::derive`]). The actuator does not sign a stored attempt that differs.
-//! - The actuator signs a capability only after the storing of its attempt is proven. The signature
-//!   is deterministic, so a repeat has the same bytes and the same transaction.
-//! - A latch is PENDING until its terminal event, and keeps its mandate. If an attempt expires or
-//!   its autonomy epoch ends, a new one follows, as often as needed. Only a proof ends a latch,
-//!   never a node's answer.
+//! - An attempt is computed from its latch ([`SafetyActionIntentV1::derive`]). Only the *fresh fields*, those of
+//!   `Rebase`, change between attempts. The actuator does not sign a stored attempt that differs in anything else.
+//! - The actuator signs an attempt's capability only after a receipt proves that the journal has stored the attempt.
+//!   The signature is deterministic, so a repeat has the same bytes and the same transaction.
+//! - A latch is PENDING until its terminal event, and keeps its mandate. If an attempt expires or is fenced, a new one
+//!   follows, as often as needed. Only a receipt ends a latch, never a node's answer.
 //! - The actuator works on one latch at a time, because each claim raises the autonomy epoch and so
 //!   ends the other attempts.
 //! - Every step is stored before it is sent, and every command may be repeated.
 //!
-//! This module sends only [`SafetyCommand`]s. It does not hold anything ([`crate::hold`] does), and
-//! does not judge whether a RED was right.
+//! This module sends only [`SafetyCommand`]s. It does not hold anything ([`crate::hold`] does), and does not judge
+//! whether a RED was right. `context` calls its handlers, and `driver` carries out the effects that they append to
+//! `out`. The argument `now` is in milliseconds, and `draw` generates random bytes.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub const RETRY_FIRST_MS: u64 = 100;
 /// Longest pause.
 pub const RETRY_MAX_MS: u64 = 5_000;
 
-/// A command that the actuator may send to the journal. The type allows only negative ones.
+/// A command that the actuator may send to the journal. Each is a step of a stop, and none permits an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SafetyCommand {
     /// Store the attempt's bytes before the actuator signs them.
@@ -113,11 +113,11 @@ pub enum Effect {
     Persist(Box<AttemptV1>),
     /// Delete the record of this latch, because its stop is complete.
     Forget(LatchNumber),
-    /// Send a command to the journal. The answer comes back with latch and attempt, or never.
+    /// Send a command to the journal. If an answer arrives, the caller passes it to `handle_reply`.
     Submit {
         /// The latch.
         latch: LatchNumber,
-        /// Digest of the attempt. It identifies late answers.
+        /// Digest of the attempt. With it, a late answer about an earlier attempt can be ignored.
         attempt: Digest,
         /// The command.
         command: SafetyCommand,
@@ -150,7 +150,7 @@ pub enum LatchRefused {
     /// The pinned sentinel did not sign the latch's RED.
     #[error("the pinned sentinel did not sign the latch's RED: {0}")]
     NotAuthentic(#[from] NotAuthentic),
-    /// The latch names another RED than it carries.
+    /// The digest or outbox position in the latch does not match the signed RED in the same event.
     #[error("the latch names another RED than the one it contains")]
     OtherRed,
     /// The latch's mandate does not follow from its RED.
@@ -161,7 +161,7 @@ pub enum LatchRefused {
     SourceMissing(IntentDigest),
 }
 
-/// A stored attempt cannot be read. It is dropped, because the journal's events lead to it again.
+/// A stored attempt cannot be read. It is dropped, because the journal's events will restore it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a stored attempt cannot be read: {0}")]
 pub struct Unreadable(#[from] NotCanonical);
@@ -186,7 +186,7 @@ pub struct Attempts {
     active_stops: BTreeMap<LatchNumber, ActiveStop>,
     /// The stops of all latches up to this one are complete.
     complete_through: LatchNumber,
-    /// Later latches whose stop is complete.
+    /// Latches after `complete_through` whose stop is complete.
     complete_later: BTreeMap<LatchNumber, ()>,
 }
 
@@ -202,9 +202,9 @@ struct ActiveStop {
 }
 
 impl Attempts {
-    /// Resumes the stored attempts and asks for the live latches. Returns the records that cannot
-    /// be read. Their loss does no harm. `epoch` is the epoch in force as far as the actuator
-    /// knows. An act of the root raises it without publishing it.
+    /// Resumes the stored attempts and asks for the live latches. Also returns an error for each unreadable record,
+    /// whose loss does no harm. `epoch` is the autonomy epoch in force, as far as the actuator knows. The caller must
+    /// supply it, because an act of the root raises the epoch without an `EpochPublished` event.
     pub fn open<'a>(
         signer: Signer,
         epoch: AutonomyEpoch,
@@ -270,7 +270,7 @@ impl Attempts {
         Ok(())
     }
 
-    /// Advances by a proven event of a stop. Ignores other events.
+    /// Updates the attempts with a proven event that belongs to a stop. Ignores other events.
     pub fn handle_event(
         &mut self,
         event: &ProvenEvent,
@@ -297,7 +297,7 @@ impl Attempts {
         self.send_due_command(now, out);
     }
 
-    /// Takes the autonomy epoch in force. Acts of the root also raise it, without publishing it.
+    /// Records the autonomy epoch in force. This covers acts of the root, which raise it without `EpochPublished`.
     pub fn handle_in_force(
         &mut self,
         epoch: AutonomyEpoch,
@@ -309,8 +309,8 @@ impl Attempts {
         self.send_due_command(now, out);
     }
 
-    /// Takes a node's answer to a command. The answer proves nothing. It only decides what to ask
-    /// or send next.
+    /// Handles a node's answer to a command. The answer proves nothing. It only decides what to ask or send next.
+    /// An answer about an attempt that is not the current one is ignored.
     pub fn handle_reply(
         &mut self,
         latch: LatchNumber,
@@ -364,6 +364,7 @@ impl Attempts {
                 self.rebase(latch, draw, out);
                 self.delay_next_command(latch, now);
             }
+            // The journal stores no new attempt while its stored attempt is still valid.
             Refusal::WrongState if self.stage(latch) == Some(Stage::Derived) => {
                 out.push(Effect::Ask(latch));
                 self.return_to_stored(latch, out);
@@ -372,15 +373,16 @@ impl Attempts {
             Refusal::Unauthorized | Refusal::WrongOrganism | Refusal::BadSignature => {
                 out.push(Effect::Alarm(Alarm::NotAccepted(latch, refusal)));
             }
-            // The step is done already, or another attempt is in progress. Only the events can
-            // tell.
+            // The step is done already, or another attempt is in progress. Only the events can tell.
             _ => out.push(Effect::Ask(latch)),
         }
     }
 
-    /// Takes a stored attempt, from any sender, if it follows from its latch. An attempt under
-    /// another pin is from before an act of the root and has ended. The next attempt names it as
-    /// its predecessor.
+    /// Handles the proof that the journal has stored an attempt, which any sender may have submitted.
+    ///
+    /// If the attempt follows from its latch and has this actuator's pin, it becomes the current attempt. An attempt
+    /// with another pin must be from before an act of the root, so it is accepted only if its epoch has ended. The
+    /// actuator then derives a new attempt, which names the stored one as its predecessor.
     fn handle_stored(
         &mut self,
         stored: &SafetyActionIntentV1,
@@ -402,19 +404,19 @@ impl Attempts {
         if is_known && !awaits_this_proof {
             return;
         }
-        let is_own = stored.actuator_identity_key_binary_policy_digest == pin;
+        let has_own_pin = stored.actuator_identity_key_binary_policy_digest == pin;
         let has_ended = stored.expected_autonomy_epoch < self.epoch;
-        if !follows_from_latch(stored, record) || !(is_own || has_ended) {
+        if !follows_from_latch(stored, record) || !(has_own_pin || has_ended) {
             out.push(Effect::Alarm(Alarm::NotDerived(stored.latch_epoch)));
             return;
         }
         record.stored = Some(stored.clone());
-        if is_own {
+        if has_own_pin {
             record.attempt = stored.clone();
             record.stage = Stage::Stored;
         }
         stop.progress(now);
-        if !is_own {
+        if !has_own_pin {
             return self.rebase(stored.latch_epoch, draw, out);
         }
         out.push(Effect::Persist(Box::new(stop.record.clone())));
@@ -432,8 +434,8 @@ impl Attempts {
             return;
         };
         let record = &mut stop.record;
-        let is_own = SafetyCapabilityV1::of(&record.attempt).transaction_id() == id;
-        if is_own && record.attempt.digest() == attempt && record.stage == Stage::Stored {
+        let is_own_transaction = SafetyCapabilityV1::of(&record.attempt).transaction_id() == id;
+        if is_own_transaction && record.attempt.digest() == attempt && record.stage == Stage::Stored {
             record.stage = Stage::Prepared(id);
             stop.progress(now);
             out.push(Effect::Persist(Box::new(stop.record.clone())));
@@ -451,6 +453,7 @@ impl Attempts {
         }
     }
 
+    /// Drops the attempt of a completed stop. Remembers the latch, so that reading it again starts no new attempt.
     fn complete(&mut self, latch: LatchNumber, out: &mut Vec<Effect>) {
         if self.active_stops.remove(&latch).is_some() {
             out.push(Effect::Forget(latch));
@@ -468,8 +471,8 @@ impl Attempts {
         latch <= self.complete_through || self.complete_later.contains_key(&latch)
     }
 
-    /// Takes the epoch in force. Attempts of a lower epoch have ended, unless they raised it
-    /// themselves. New attempts replace them.
+    /// Records the epoch in force, and replaces each attempt that expects a lower epoch, because such an attempt has
+    /// ended. A claimed attempt stays, because its own claim has raised the epoch.
     fn handle_epoch(
         &mut self,
         epoch: AutonomyEpoch,
@@ -493,7 +496,7 @@ impl Attempts {
         }
     }
 
-    /// Derives a new attempt for the same latch. Only the four fresh fields differ.
+    /// Derives a new attempt for the same latch. Only the fresh fields differ. A claimed attempt is never replaced.
     fn rebase(&mut self, latch: LatchNumber, draw: &mut dyn FnMut() -> Digest, out: &mut Vec<Effect>) {
         let Some(stop) = self.active_stops.get(&latch) else {
             return;
@@ -537,7 +540,7 @@ impl Attempts {
         draw: &mut dyn FnMut() -> Digest,
     ) -> SafetyActionIntentV1 {
         let attempt_sequence = stored.map_or(1, |s| s.attempt_sequence.saturating_add(1));
-        // Both values include the sequence number. So they are new even if the random draw repeats.
+        // The idempotency key and the nonce include the sequence number. So they are new even if `draw` repeats itself.
         let mut fresh = |purpose: &[u8]| {
             let sequence = attempt_sequence.to_be_bytes();
             Digest::of_parts(&[purpose, &latch.digest().0, &sequence, &draw().0])
@@ -562,7 +565,8 @@ impl Attempts {
         self.active_stops.insert(stop.record.latch.latch_epoch, stop);
     }
 
-    /// The stop that the actuator works on: the one of the lowest latch, unless it is stuck.
+    /// The stop that the actuator works on: the stop with the fewest `slow_repeats`, and among those the stop of the
+    /// lowest latch. So a stuck stop does not block the others.
     fn current_stop(&self) -> Option<&ActiveStop> {
         let order = |stop: &&ActiveStop| (stop.slow_repeats, stop.record.latch.latch_epoch);
         self.active_stops.values().min_by_key(order)
@@ -586,7 +590,7 @@ impl Attempts {
                 match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapabilityV1::of(&record.attempt))
                 {
                     Ok(capability) => SafetyCommand::Prepare(capability),
-                    // The command is due again after the pause.
+                    // Signing has failed. The command is due again after the pause.
                     Err(_) => return,
                 }
             }
@@ -595,13 +599,14 @@ impl Attempts {
         };
         let attempt = record.attempt.digest();
         out.push(Effect::Submit { latch, attempt, command });
+        // The earlier command may have succeeded although its answer was lost. The journal's events will tell.
         if is_repeat {
             out.push(Effect::Ask(latch));
         }
     }
 }
 
-/// Most latches whose stop was complete before that of an earlier one.
+/// Size limit of `Attempts::complete_later`, which remembers stops that were completed out of order.
 const COMPLETE_LATER_MAX: usize = 1_024;
 
 impl ActiveStop {
@@ -612,7 +617,7 @@ impl ActiveStop {
         self.slow_repeats = 0;
     }
 
-    /// Doubles the pause. At the longest pause another latch gets its turn.
+    /// Doubles the pause. At its maximum, raises `slow_repeats` instead, so that `current_stop` prefers another latch.
     fn slow_down(&mut self) {
         self.pause = self.pause.saturating_mul(2);
         if self.pause > RETRY_MAX_MS {
@@ -626,7 +631,7 @@ fn is_older(attempt: &SafetyActionIntentV1, stored: Option<&SafetyActionIntentV1
     stored.is_some_and(|s| attempt.attempt_sequence < s.attempt_sequence)
 }
 
-/// Whether a stored attempt follows from its latch. The fresh fields and the actuator may differ.
+/// Whether a stored attempt follows from its latch. The fresh fields and the actuator's pin may have any value.
 fn follows_from_latch(attempt: &SafetyActionIntentV1, record: &AttemptV1) -> bool {
     let pin = attempt.actuator_identity_key_binary_policy_digest;
     let rebase = Rebase {
@@ -665,6 +670,7 @@ fn check_mandate(
         return Ok(());
     }
     let source = source.filter(|intent| red.source() == Some(intent.digest()));
+    // A mandate of less than everything is valid only for a RED that was latched in the order of the outbox.
     if place == ChainPlace::Next && receipt.mandate == red.mandate(source) {
         return Ok(());
     }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::process::own_genesis;
 use crate::start::StartFailure;
 
-/// The actuator's configuration. Relative paths count from the folder of the file.
+/// The actuator's configuration. Relative paths start at the folder of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct ActuatorConfig {
@@ -79,9 +79,9 @@ pub struct ActuatorFiles {
     pub policy: Policy,
     /// Signs safety capabilities and permit beats.
     pub key: SigningKey,
-    /// The build and policy that the process runs as.
+    /// The build and policy of this process. They must match the pins in the roster.
     pub runs_as: ReportedPins,
-    /// Whether the genesis names the actuator's key. If not, a later roster must.
+    /// Whether the genesis names the actuator's key. If not, a later roster must name it.
     pub is_in_genesis: bool,
 }
 

@@ -1,5 +1,10 @@
-//! HOLD (the scopes that gates must deny) and attempts (the stops in progress) behind one lock. The
-//! actuator handles one input at a time, and makes changes durable before it answers or sends.
+//! The actuator's shared state: HOLD (the scopes that gates must deny) and attempts (the stops in
+//! progress), behind one lock. The RPC handlers in `service` and the tasks in `follow` pass their inputs
+//! to this file. It handles one input at a time, and makes changes durable before it answers or sends.
+//!
+//! A *ground* is the journal's numbered reason for a freeze, and is *live* until a reset. The sentinel's
+//! REDs form a hash *chain*, and the *watermark* is the last RED that the journal has latched in the
+//! order of that chain. A latch is *open* until its stop is complete.
 //!
 //! ```text
 //!   RED, beat, pulse ─────▶┐                ┌─▶ what is stored, to the sentinel
@@ -8,7 +13,7 @@
 //!   replies, time ────────▶┘
 //! ```
 //!
-//! Nothing waits for the network under the lock, so a RED never does. If the store fails, the state
+//! Nothing waits for the network under the lock, so the network never delays a RED. If the store fails, the state
 //! is dropped for good and the process ends.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -44,8 +49,8 @@ use crate::signed_reds::SignedReds;
 use crate::store::{self, KnownV1};
 use crate::verify_red::{NotAuthentic, RedVerifier};
 
-/// Most frozen intents whose bytes are kept in memory. With the bytes, a RED about an intent holds
-/// only that intent and its proposer.
+/// Most frozen intents whose bytes are kept in memory. If the actuator has the bytes, a RED about an
+/// intent holds only that intent and its proposer. Without them, the actuator must hold everything.
 const INTENTS_MAX: usize = 4_096;
 
 /// Why a message of the sentinel is refused.
@@ -92,6 +97,7 @@ impl Intents {
 /// The state of an actuator.
 pub(crate) struct ActuatorState {
     pub(crate) hold: Hold,
+    /// The signed REDs that have led to HOLD.
     reds: SignedReds,
     pub(crate) attempts: Attempts,
     rng: ChaCha20Rng,
@@ -110,7 +116,7 @@ pub(crate) struct ActuatorState {
     chain_from: u64,
     /// The first leaf of each latch whose stop is not complete.
     open_latches: BTreeMap<LatchNumber, u64>,
-    /// How the present history of the journal began. `None` in the first one.
+    /// How the present history of the journal began. `None` if there has been no recovery.
     history_start: Option<HistoryStartV1>,
 }
 
@@ -143,7 +149,8 @@ impl ActuatorState {
         state
     }
 
-    /// Records that all latches up to this one are proven. Their numbers jump at a recovery.
+    /// Records that all latches up to `up_to` are proven. If a recovery has skipped the numbers directly after
+    /// `up_to`, those numbers count as proven too.
     fn count_latches(&mut self, up_to: LatchNumber) {
         let start = self.history_start.as_ref();
         self.latches = start.map_or(up_to, |it| it.latches_through(up_to));
@@ -184,8 +191,8 @@ impl<S: Store> ActuatorContext<S> {
         *self.nodes.write().unwrap_or_else(PoisonError::into_inner) = nodes;
     }
 
-    /// Holds the scopes of all REDs in a segment. Returns the last stored RED, which is the answer
-    /// to the sentinel.
+    /// Holds the scopes of all REDs in `segment`, a part of the sentinel's outbox. Returns the last stored RED, which
+    /// is the answer to the sentinel.
     pub(crate) async fn red(self: &Arc<Self>, segment: &[Vec<u8>]) -> Result<SeenV1, MessageRefused> {
         let mut reds = Vec::new();
         for bytes in segment {
@@ -212,7 +219,7 @@ impl<S: Store> ActuatorContext<S> {
         Ok(stored.unwrap_or(last_seen))
     }
 
-    /// Takes a beat, the sentinel's regular sign of life. Returns the last RED that is stored here,
+    /// Handles a beat, the sentinel's regular sign of life. Returns the last RED that is stored here,
     /// and the REDs of former sentinels.
     pub(crate) async fn beat(&self, beat: &[u8]) -> Result<(SeenV1, Vec<Vec<u8>>), MessageRefused> {
         let envelope = Envelope::from_canonical(beat).map_err(|_| MessageRefused::NotCanonical)?;
@@ -224,17 +231,17 @@ impl<S: Store> ActuatorContext<S> {
         Ok((state.hold.seen(), state.reds.of_former_sentinels(self.verifier.sentinel)))
     }
 
-    /// Stores a test pulse and sends it to the journal. The actuator signs that it has stored the
-    /// pulse.
+    /// Stores a test pulse and sends it to the journal, with the actuator's signed confirmation that it has
+    /// stored the pulse. This proves that the stop path works.
     pub(crate) async fn prove(self: &Arc<Self>, pulse: &[u8]) -> Result<(), MessageRefused> {
         let envelope = Envelope::from_canonical(pulse).map_err(|_| MessageRefused::NotCanonical)?;
         let pulse_digest = self.verifier.pulse(&envelope)?.digest();
-        // The lock keeps the order in which the store is written.
+        // The state is not needed here. The lock only orders this write among the other writes to the store.
         let guard = self.state.lock().await?;
         driver::keep_pulse(self, &envelope).await?;
         drop(guard);
         let Ok(confirmation) = Envelope::try_seal(self.scope, &self.key, &PulseHeardV1 { pulse_digest }) else {
-            // The sentinel repeats the pulse.
+            // Signing has failed. The sentinel will repeat the pulse.
             return Ok(());
         };
         let command = RawCommand::ProveStopPath(envelope, confirmation);
@@ -242,7 +249,7 @@ impl<S: Store> ActuatorContext<S> {
         Ok(())
     }
 
-    /// The signed permit beat.
+    /// Returns the signed permit beat that answers a gate's `nonce`. The inner error means that signing has failed.
     pub(crate) async fn permit(&self, nonce: Digest) -> Result<Result<Envelope, CannotSign>, Stopping> {
         let state = self.state.lock().await?;
         let beat = state.hold.permit_beat(nonce, self.now());
@@ -251,15 +258,15 @@ impl<S: Store> ActuatorContext<S> {
         Ok(Envelope::try_seal(self.scope, &self.key, &beat))
     }
 
-    /// Keeps the bytes of a frozen intent. Its digest identifies them.
+    /// Keeps the bytes of a frozen intent in memory, under the intent's digest.
     pub(crate) async fn keep_intent(&self, intent: SovereignActionIntentV1) -> Result<(), Stopping> {
         let mut state = self.state.lock().await?;
         state.intents.keep(intent);
         Ok(())
     }
 
-    /// Takes a proven event. `Some(intent)` asks the caller for the bytes of this frozen intent,
-    /// and then for the same event again.
+    /// Applies a proven event to HOLD and to the attempts. Returns `Some(digest)` if the bytes of that frozen
+    /// intent are missing. The caller must then fetch them, call `keep_intent`, and pass the same event again.
     pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<Option<IntentDigest>, Stopping> {
         if matches!(event.event(), Event::RedLatched(..)) {
             failpoint::reach("actuator.latched");
@@ -268,6 +275,7 @@ impl<S: Store> ActuatorContext<S> {
         let state = &mut *guard;
         let mut hold_effects = Vec::new();
         state.hold.handle_latch(event, &mut hold_effects);
+        // If the latch has changed HOLD, keep its RED too, because the RED may not have arrived directly.
         if let Event::RedLatched(_, _, _, red) = event.event()
             && red.key == self.verifier.sentinel
             && !hold_effects.is_empty()
@@ -282,7 +290,7 @@ impl<S: Store> ActuatorContext<S> {
         Ok(missing)
     }
 
-    /// Takes the autonomy epoch in force.
+    /// Tells the attempts which autonomy epoch is in force.
     pub(crate) async fn in_force(self: &Arc<Self>, epoch: AutonomyEpoch) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -292,7 +300,7 @@ impl<S: Store> ActuatorContext<S> {
         self.run(state, Vec::new(), out).await
     }
 
-    /// Takes a node's answer to a command.
+    /// Passes a node's answer to a command on to the attempts.
     pub(crate) async fn reply(
         self: &Arc<Self>,
         latch: LatchNumber,
@@ -308,7 +316,8 @@ impl<S: Store> ActuatorContext<S> {
         self.run(state, Vec::new(), out).await
     }
 
-    /// Repeats the commands that are due. Returns the time until the next one.
+    /// Repeats the commands that are due. Returns the time until the next command is due, or `None` if no
+    /// stop is in progress.
     pub(crate) async fn repeat_due_commands(self: &Arc<Self>) -> Result<Option<Duration>, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -319,8 +328,9 @@ impl<S: Store> ActuatorContext<S> {
         Ok(due.map(|due| Duration::from_millis(due.saturating_sub(self.now()).max(1))))
     }
 
-    /// Stores what the leaves before `next` have taught. The stored position is before the first
-    /// leaf of every latch whose stop is not complete. So a restart reads those leaves again.
+    /// Stores the read position `next`, with what the actuator has learned from the leaves before it. If a
+    /// latch is open, the stored position does not pass that latch's leaf. So a restart reads the leaves of
+    /// every incomplete stop again.
     pub(crate) async fn advance_read_position(&self, next: u64, trust: Option<&Trust>) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -340,13 +350,14 @@ impl<S: Store> ActuatorContext<S> {
         driver::durable(self, kept)
     }
 
-    /// The first leaf of any latch whose stop is not complete.
+    /// The position of the earliest open latch in the journal. `None` if no latch is open, or if the actuator is
+    /// exiting.
     pub(crate) async fn first_open_leaf(&self) -> Option<u64> {
         let state = self.state.lock().await.ok()?;
         state.open_latches.values().min().copied()
     }
 
-    /// The last latch up to which all are proven, and the position of its leaf.
+    /// Returns the highest latch number up to which every latch is proven, and the position of that latch's leaf.
     pub(crate) async fn latches(&self) -> Result<(LatchNumber, u64), Stopping> {
         let state = self.state.lock().await?;
         Ok((state.latches, state.latched_at))
@@ -360,8 +371,10 @@ impl<S: Store> ActuatorContext<S> {
         })
     }
 
-    /// Replaces HOLD by the journal's live grounds. All latches up to the read point must be known
-    /// here. Returns `false` if HOLD stays wider.
+    /// Replaces HOLD by the journal's live grounds. Returns `false` if HOLD stays wider than those grounds.
+    ///
+    /// `size` is the length of the journal that a majority of the nodes has reported. The caller must have
+    /// checked that the actuator knows every latch up to there.
     pub(crate) async fn narrow(self: &Arc<Self>, size: u64) -> Result<bool, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -376,10 +389,11 @@ impl<S: Store> ActuatorContext<S> {
             Err(not_narrowed) => tracing::debug!(%not_narrowed, "HOLD cannot be narrowed yet"),
         }
         self.run(state, out, Vec::new()).await?;
+        // `Stale` counts as success, because HOLD was already narrowed at this size or a later one.
         Ok(matches!(narrowed, Ok(()) | Err(NotNarrowed::Stale)))
     }
 
-    /// Carries out effects.
+    /// Carries out the effects of HOLD and then those of the attempts, and wakes the task that repeats commands.
     async fn run(
         self: &Arc<Self>,
         state: &mut ActuatorState,
@@ -443,6 +457,8 @@ impl ActuatorState {
                     self.add_ground(ground);
                 }
                 let recovery = act.recovery_optional.as_ref();
+                // A new sentinel begins a new chain. After a recovery, the chain continues from the RED that the
+                // act names. In both cases, earlier leaves must not move the watermark any more.
                 let has_other_chain = recovery.is_some() || act.replaces_sentinel();
                 if has_other_chain && event.index() >= self.chain_from {
                     self.watermark = recovery.map_or(NOTHING_SEEN, SeenV1::named_by);
@@ -456,6 +472,7 @@ impl ActuatorState {
         None
     }
 
+    /// Raises the watermark to `to`, unless the leaf at `position` belongs to an earlier chain.
     fn advance_watermark(&mut self, position: u64, to: SeenV1) {
         if position >= self.chain_from && to.number > self.watermark.number {
             self.watermark = to;
@@ -470,7 +487,7 @@ impl ActuatorState {
         }
     }
 
-    /// Removes reset grounds. Their latches stay counted.
+    /// Removes the grounds that a reset has ended. This does not change `latches`.
     fn remove_grounds(&mut self, numbers: &[GroundNumber]) {
         for number in numbers {
             if self.grounds.remove(number).is_some() {
@@ -493,14 +510,14 @@ impl ActuatorState {
         };
         let latch = receipt.latch_epoch;
         self.add_ground(ground);
-        // Count a latch only if all earlier ones are proven, because an earlier latch may be
-        // hidden.
+        // Count a latch only if all earlier ones are proven, because a node may have hidden an
+        // earlier latch.
         if latch == self.latches.next() {
             self.count_latches(latch);
             self.latched_at = event.index();
         }
-        // The leaf may have been read before. If the latch has ended, its end follows after this
-        // leaf.
+        // Mark the latch as open even if this leaf was read before. If the stop is complete, the reader will
+        // reach its terminal event again, and that event removes the entry.
         self.open_latches.insert(latch, event.index());
         if *place == ChainPlace::Next {
             let seen = SeenV1 { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
@@ -521,6 +538,7 @@ impl ActuatorState {
     }
 }
 
+/// Generates 32 random bytes.
 fn draw(rng: &mut ChaCha20Rng) -> Digest {
     let mut bytes = Digest::ZERO;
     rng.fill_bytes(&mut bytes.0);

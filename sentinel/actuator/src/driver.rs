@@ -1,4 +1,6 @@
-//! Carries out effects in their order: first the durable write, then the answer or the command.
+//! Does the I/O for the pure modules `hold` and `attempts`, which return their work as lists of *effects*.
+//! `context` calls this file while it holds the lock on the state. The effects run in their order: first the
+//! durable write, then the answer or the command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +21,11 @@ use crate::metrics::{self, ACCEPTED, NO_ANSWER};
 use crate::signed_reds::SignedReds;
 use crate::store::{self, StoredDataError};
 
-/// Time limit for sending a command to the nodes. After that the attempt repeats it.
+/// Time limit for sending a command to the nodes. `attempts` repeats a command that gets no answer.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(3);
 
-/// Carries out the effects of HOLD. Returns the last stored RED, for the answer to the sentinel.
+/// Carries out the effects of HOLD. Returns the last stored RED if the effects include an answer to the
+/// sentinel, and otherwise `None`.
 pub(crate) async fn run_hold<S: Store>(
     context: &Arc<ActuatorContext<S>>,
     reds: &mut SignedReds,
@@ -70,7 +73,8 @@ pub(crate) async fn run_attempts<S: Store>(
             attempts::Effect::Submit { latch, attempt, command } => {
                 dispatch(Arc::clone(context), latch, attempt, command)
             }
-            // The reader starts again at the first leaf of an open latch, so it finds these events.
+            // Waking the journal's reader is enough. While a stop is in progress, the reader regularly reads
+            // again from that stop's latch, so it finds the requested events.
             attempts::Effect::Ask(_) | attempts::Effect::AskLive => context.news.notify_one(),
             attempts::Effect::Alarm(alarm) => {
                 tracing::error!(%alarm, "a stop is stuck; its scope stays stopped")
@@ -80,7 +84,7 @@ pub(crate) async fn run_attempts<S: Store>(
     Ok(())
 }
 
-/// Sends a command in a task of its own. The answer goes to the attempts, if one comes.
+/// Sends a command in a task of its own. If an answer arrives, it is passed to the attempts.
 fn dispatch<S: Store>(context: Arc<ActuatorContext<S>>, latch: LatchNumber, attempt: Digest, command: SafetyCommand) {
     world::spawn(submit(context, latch, attempt, command));
 }
@@ -93,14 +97,15 @@ pub(crate) async fn keep_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, puls
     durable(context, written)
 }
 
-/// Sends a stored pulse to the journal, once. The sentinel repeats the pulse until it reads its
-/// leaf.
+/// Sends a stored pulse to the journal, once. The sentinel repeats the pulse until it finds the pulse
+/// in the journal.
 pub(crate) fn prove<S: Store>(context: Arc<ActuatorContext<S>>, command: RawCommand) {
     world::spawn(async move {
         let command = command.to_canonical();
         let retry = Retry::SameAnswer;
         let nodes = context.nodes();
-        let submission = nodes.submit(&command, &retry, COMMAND_DEADLINE, Duration::ZERO);
+        let receipt_wait = Duration::ZERO;
+        let submission = nodes.submit(&command, &retry, COMMAND_DEADLINE, receipt_wait);
         let answer = match submission.await {
             Ok(submitted) => submitted.accepted().err().map_or(ACCEPTED, |it| it.code()),
             Err(error) => {
@@ -133,7 +138,7 @@ async fn submit<S: Store>(
             if let Err(refusal) = &reply {
                 tracing::debug!(%latch, %refusal, "the journal refused a safety command");
             }
-            // If the state is gone, no answer is needed.
+            // This fails only if the actuator is exiting, and then the answer does not matter.
             let _ = context.reply(latch, attempt, &reply).await;
         }
         Err(error) => {

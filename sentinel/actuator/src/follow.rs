@@ -1,7 +1,8 @@
-//! Tasks beside the services: one repeats commands, and one reads the journal.
+//! The actuator's two background tasks: `repeat` repeats commands, and `Reader` reads the journal.
 //!
-//! HOLD is the set of scopes that gates must deny. A *latch* is the journal's record of a RED. Its
-//! *ground* is the numbered reason for the freeze, and is live until a reset.
+//! HOLD is the set of scopes that gates must deny. A *latch* is the journal's record of a RED.
+//! Its *ground* is the numbered reason for the freeze, and is live until a reset. A latch is *open* until its
+//! stop is complete. The *trust* is the roster and epochs in force, with the policy that receipts must meet.
 //!
 //! ```text
 //!   when due ─▶ tick ─▶ commands again
@@ -41,7 +42,8 @@ const READ_PAUSE_IDLE: Duration = Duration::from_millis(300);
 const REREAD_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// How often a majority is asked for the live grounds while HOLD may be too wide.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often a majority is asked while HOLD is not too wide. A node may hide a latch.
+/// How often a majority is asked while HOLD is not too wide. Asking is still necessary, because the node
+/// from which the actuator reads may hide a latch.
 const COMPARE_INTERVAL_IDLE: Duration = Duration::from_secs(5);
 /// Time limit for the answers of the nodes.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -81,13 +83,14 @@ pub(crate) struct Reader<S> {
     pub(crate) context: Arc<ActuatorContext<S>>,
     pub(crate) follower: Follower,
     pub(crate) rng: ChaCha20Rng,
+    /// The readiness condition that HOLD has been compared with the journal's live grounds.
     pub(crate) condition: Condition,
     /// The position that was last stored.
     saved_position: u64,
-    /// The organism and its epoch at the start. An act of the root raises the epoch, unless it only
-    /// adds builds.
+    /// The organism and its epoch when the process started. An act of the root raises the epoch, unless the act
+    /// only adds builds or repositories. The process then exits.
     scope: Scope,
-    /// The history of the journal at the start.
+    /// The number of the journal's history when the process started. A recovery raises it.
     history: u64,
     /// What the roster pins for the sentinel.
     sentinel: ExpectedParty,
@@ -125,7 +128,7 @@ impl<S: Store> Reader<S> {
         }
     }
 
-    /// Reads the journal until the state is gone.
+    /// Reads the journal until the actuator exits.
     pub(crate) async fn run(mut self) {
         let mut is_notified = false;
         while let Ok(pause) = self.round(is_notified).await {
@@ -160,16 +163,17 @@ impl<S: Store> Reader<S> {
         Ok(if self.has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
     }
 
-    /// Returns to the first open latch, and asks another node.
+    /// Begins a new pass over the journal: goes back to the first open latch, and reads from another node.
     ///
-    /// The next step of a stop is at the end of the journal. So a pass that has not reached the end doubles the time of all
-    /// later ones, until no stop is open. Without a time limit, one node could stall the reader with endless leaves.
+    /// A pass has a time limit, `reread_interval`, because one node could otherwise stall the reader with endless
+    /// leaves. But the next step of a stop is at the end of the journal. So if a pass has not reached the end, the
+    /// limit doubles. It returns to its minimum when no stop is open.
     async fn reread(&mut self) {
         self.last_reread = Monotonic::now();
         if self.has_more && !Bug::RereadsEarly.planted() {
             self.reread_interval *= 2;
         }
-        // The latch is read again, and sets this again if its intent is still missing.
+        // If an intent is still missing, `apply_event` sets this flag again when it reads the latch.
         self.lacks_intent = false;
         if let Some(first) = self.context.first_open_leaf().await {
             self.follower.reread(first);
@@ -180,7 +184,8 @@ impl<S: Store> Reader<S> {
         if let Some(trust) = batch.trust.as_deref()
             && trust.history() > self.history
         {
-            // The next start drops everything that may rest on lost leaves.
+            // A recovery has begun a new history. Store the new trust, and exit. The next start drops all
+            // state that may depend on lost leaves.
             self.context.advance_read_position(batch.next, Some(trust)).await?;
             return Err(self.context.alarm.stop(FatalCause::RootActed));
         }
@@ -201,8 +206,8 @@ impl<S: Store> Reader<S> {
         }
         let is_proven = |(_, news): &(u64, FollowedEvent)| matches!(news, FollowedEvent::Proven(_));
         let trust = batch.trust.as_deref();
-        let due = batch.is_outside(self.saved_position, LEAVES_PER_SAVE);
-        if trust.is_some() || due || batch.news.iter().any(is_proven) {
+        let is_save_due = batch.is_outside(self.saved_position, LEAVES_PER_SAVE);
+        if trust.is_some() || is_save_due || batch.news.iter().any(is_proven) {
             self.context.advance_read_position(batch.next, trust).await?;
             self.saved_position = batch.next;
         }
@@ -231,8 +236,8 @@ impl<S: Store> Reader<S> {
         Ok(())
     }
 
-    /// Asks the nodes in turn for a frozen intent. Returns `None` if no answer in time has this
-    /// digest.
+    /// Asks the nodes in turn for a frozen intent. Returns `None` if no node sends an intent with this
+    /// digest in time.
     async fn fetch(&self, digest: &IntentDigest) -> Option<SovereignActionIntentV1> {
         let nodes = self.follower.nodes().with_own_preference();
         let started_at = Monotonic::now();
@@ -260,6 +265,7 @@ impl<S: Store> Reader<S> {
             COMPARE_INTERVAL_IDLE
         };
         let is_early = self.last_comparison.is_some_and(|at| at.elapsed() < interval);
+        // Do not wait for the interval if the reader has just caught up with the majority's previous answer.
         if is_early && !self.follower.has_reached() {
             return Ok(());
         }

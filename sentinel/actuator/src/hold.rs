@@ -3,6 +3,11 @@
 //! The journal *latches* a RED when it records it. Each latch has a *ground*, the numbered reason
 //! why its scopes are frozen. A ground is live until a reset names it.
 //!
+//! The sentinel's REDs form a numbered hash *chain*. The *root* of a RED is the chain's hash after that RED,
+//! and has nothing to do with the root key. A *gap* means that earlier REDs are missing, and a *fork* that two
+//! REDs contradict each other. A *beat* is the sentinel's regular sign of life, and names its last RED.
+//! A *read point* is a length of the journal that a majority of the nodes has reported.
+//!
 //! ```text
 //!   authentic RED ──────▶┐
 //!   proven latch ───────▶├─ held scopes ──Persist──▶ answer to the sentinel
@@ -17,8 +22,8 @@
 //!   everything.
 //! - A RED enters HOLD as soon as it arrives. It stays there until the proven live grounds of the
 //!   journal no longer contain it, even if the RED's cause lasted only a moment.
-//! - Silence of the sentinel denies everything while it lasts, and latches nothing. A beat that
-//!   names a missing RED also denies everything.
+//! - While the sentinel sends no beats, the actuator denies everything, but nothing is latched. It
+//!   also denies everything while the last beat names a RED that has not arrived.
 //! - HOLD is bounded. With too many scopes it becomes *everything*.
 //!
 //! HOLD does not stop the cluster and grants no authority. Gates ask for it in addition to the
@@ -40,7 +45,8 @@ use crate::verify_red::{AuthenticBeat, AuthenticRed};
 
 /// Most held scopes. With more of them HOLD becomes *everything*.
 pub const HELD_MAX: usize = 256;
-/// Most roots of earlier REDs that are remembered. They tell a repeat from a fork.
+/// Most roots of earlier REDs that are remembered. With them, the actuator can distinguish a repeated
+/// RED from a fork.
 pub const ROOTS_MAX: usize = 256;
 /// The sentinel counts as silent if its last beat is older than this, by the actuator's monotonic
 /// clock.
@@ -86,7 +92,7 @@ pub struct SeenV1 {
     /// The RED's number. 0 before the first one.
     #[n(0)]
     pub number: OutboxEpoch,
-    /// The root after it.
+    /// The chain's root after this RED.
     #[n(1)]
     pub root: Digest,
 }
@@ -108,7 +114,7 @@ pub(crate) const NOTHING_SEEN: SeenV1 = SeenV1 { number: OutboxEpoch(0), root: D
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 struct HoldStateV1 {
-    /// The last RED before the first gap.
+    /// The last RED of the chain. If REDs are missing, this is the last RED before the first gap.
     #[n(0)]
     seen: SeenV1,
     /// The chain's root after each of the last REDs.
@@ -137,7 +143,7 @@ struct EarlyV1 {
     root: Digest,
 }
 
-/// The stored form: the state and its digest. So a changed byte is detected.
+/// The stored form: the encoded state and its digest. The digest reveals any changed byte.
 #[derive(Debug, Encode, Decode)]
 #[cbor(map)]
 struct SealedStateV1 {
@@ -169,7 +175,7 @@ pub enum NotNarrowed {
     /// silent.
     #[error("the actuator has lost its memory, and the sentinel sends no beats")]
     SentinelSilent,
-    /// Some REDs are not latched yet, and the actuator does not know which.
+    /// The actuator has lost its memory, and some REDs are not latched yet. It may not know their scopes.
     #[error("the sentinel has REDs that the journal has not latched")]
     NotLatched,
     /// The journal's last RED belongs to another chain than the actuator's.
@@ -215,6 +221,7 @@ pub enum Effect {
 #[derive(Debug, Clone)]
 struct LastBeat {
     beat: SentinelBeatV1,
+    /// When the beat arrived, in milliseconds of the actuator's monotonic clock.
     at: u64,
 }
 
@@ -236,7 +243,7 @@ pub struct Hold {
 
 impl Hold {
     /// Loads HOLD for the sentinel in force. HOLD is everything if the bytes are missing or
-    /// unreadable, so also after a fresh installation. It is everything too if they belong to a
+    /// unreadable, which includes a fresh installation. HOLD is also everything if the bytes belong to a
     /// sentinel that the root has replaced.
     pub fn load(stored: Option<&[u8]>, sentinel: PublicKey) -> Hold {
         let known = stored.and_then(read);
@@ -276,10 +283,11 @@ impl Hold {
     }
 
     /// Holds the scopes of an authentic RED, stores them and answers. `source` is the frozen intent
-    /// that the RED names, if its bytes are known. Without them the actuator may have to hold
+    /// that the RED names, if its bytes are known. Without those bytes the actuator may have to hold
     /// everything.
     pub fn handle_red(&mut self, red: &AuthenticRed, source: Option<&SovereignActionIntentV1>, out: &mut Vec<Effect>) {
         match red.entry() {
+            // The RED cannot be read, so its number and scopes are unknown. It counts as a fork at number 0.
             None => self.hold(everything(Cause::Fork(OutboxEpoch(0)))),
             Some(entry) => {
                 let new_red = SeenV1 { number: entry.outbox_epoch, root: entry.signed_outbox_root_digest };
@@ -301,7 +309,7 @@ impl Hold {
         let Event::RedLatched(_, _, ground, _) = event.event() else {
             return;
         };
-        // A later read point already covers this latch, and says whether its ground is still live.
+        // HOLD was already narrowed at a read point after this latch. So the ground is either held, or was reset.
         if event.index() < self.state.narrowed_at_size {
             return;
         }
@@ -319,8 +327,8 @@ impl Hold {
         self.store(out);
     }
 
-    /// Releases the grounds that a proven reset names. Scopes that are held for a RED itself wait
-    /// for [`Hold::narrow`], which compares all latches.
+    /// Releases the grounds that a proven reset names. Scopes with the cause `Cause::Red` stay held
+    /// until [`Hold::narrow`], which compares all latches.
     pub fn handle_reset(&mut self, event: &ProvenEvent, out: &mut Vec<Effect>) {
         let Event::GroundsReset(grounds) = event.event() else {
             return;
@@ -330,7 +338,7 @@ impl Hold {
         self.store(out);
     }
 
-    /// Takes a beat. A repeated or earlier beat does not count.
+    /// Records a beat. A beat that is not newer than the last one is ignored.
     pub fn handle_beat(&mut self, beat: &AuthenticBeat, now: u64) {
         let beat = beat.record();
         let order = |b: &SentinelBeatV1| (b.writer_generation, b.sequence);
@@ -356,6 +364,8 @@ impl Hold {
             self.store(out);
             return Err(NotNarrowed::OtherChain);
         }
+        // After a loss of memory, the scopes of unlatched REDs may be unknown. So a fresh beat must show that
+        // the journal has latched every RED.
         if self.held.iter().any(|h| h.cause == Cause::NoMemory) {
             let last_beat = self.last_beat.as_ref().filter(|h| h.is_fresh(now));
             let last_beat = last_beat.ok_or(NotNarrowed::SentinelSilent)?;
@@ -364,12 +374,14 @@ impl Hold {
                 return Err(NotNarrowed::NotLatched);
             }
         }
-        // After a fork the journal freezes everything. That ground then replaces the held fork.
+        // After a fork the journal freezes everything, with a ground of its own. `Cause::Fork` stays held until
+        // that ground is live.
         let is_fork = |g: &Ground| matches!(g.cause, GroundCause::ChainBreak(_));
         let fork_is_frozen = live.grounds.iter().any(is_fork);
         self.held.retain(|h| match h.cause {
             Cause::Red(number) | Cause::Gap(number) => number > watermark,
             Cause::Fork(_) => !fork_is_frozen,
+            // The live grounds are added again below.
             Cause::Ground(_) | Cause::NoMemory => false,
         });
         live.grounds.iter().for_each(|g| self.hold_ground(g));
@@ -394,7 +406,7 @@ impl Hold {
         }
     }
 
-    /// The state of the line to the sentinel. Every state except `Beating` denies everything.
+    /// The state of the line to the sentinel. In every state except `Beating`, gates must deny everything.
     pub fn line(&self, now: u64) -> SentinelLine {
         let Some(last_beat) = self.last_beat.as_ref().filter(|h| h.is_fresh(now)) else {
             return SentinelLine::Silent;
@@ -419,8 +431,8 @@ impl Hold {
     }
 
     /// Whether the journal's live grounds could narrow HOLD. They could if something is held for
-    /// another cause than a ground, or if the actuator missed a RED. The sentinel no longer
-    /// delivers a RED whose stop is complete.
+    /// another cause than a ground, or if the actuator missed a RED. The actuator may learn of a missed
+    /// RED only from the journal, because the sentinel does not deliver a RED whose stop is complete.
     pub fn could_narrow(&self) -> bool {
         let has_other_cause = |h: &HeldV1| !matches!(h.cause, Cause::Ground(_));
         let last_beat = self.last_beat.as_ref();
@@ -439,7 +451,8 @@ impl Hold {
         }
     }
 
-    /// Adds a new RED to the chain. A gap or fork holds everything.
+    /// Adds a new RED to the chain. `previous` is the root that the RED names as its predecessor. After a gap
+    /// or fork, everything is held.
     fn add_to_chain(&mut self, red: SeenV1, previous: Digest) {
         let seen = self.state.seen;
         let roots = &self.state.roots;
@@ -496,7 +509,7 @@ impl Hold {
     fn hold(&mut self, held: HeldV1) {
         self.held.insert(held);
         if self.held.len() > HELD_MAX {
-            // Keep a fork. Only a ground of the journal may replace it.
+            // Keep one entry with `Cause::Fork`, because only the journal's ground for the fork may release it.
             let is_fork = |h: &&HeldV1| matches!(h.cause, Cause::Fork(_));
             let fork = self.held.iter().find(is_fork).cloned();
             self.held = BTreeSet::from([everything(Cause::NoMemory)]);

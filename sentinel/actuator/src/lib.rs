@@ -9,19 +9,20 @@
 //!                                    ▸ Prepare ▸ Claim ▸ Finish ▸ terminal, proven
 //! ```
 //!
-//! The two halves do not wait for each other. A RED alone enters HOLD, without a quorum. The
-//! transaction of the stop needs only the latch. The two can arrive in any order.
+//! The actuator has two halves, which do not wait for each other. `Hold` blocks the scope of a RED as soon
+//! as the RED arrives, without a quorum. `Attempts` carries out the stop as a transaction of the journal,
+//! and needs only the RED's latch. The RED and its latch can arrive in any order.
 //!
-//! The actuator can only send negative commands: [`attempts::SafetyCommand`] has four variants, and
-//! each carries out the mandate of a latch. The actuator obeys no node. It acts
-//! only on proven events and on the sentinel's signature, and in doubt it holds.
+//! The actuator sends no command that permits an action: [`attempts::SafetyCommand`] has four variants,
+//! and each carries out the mandate of a latch. The actuator obeys no node. It acts only on the
+//! sentinel's signature and on *proven* events, for which it has checked a receipt. In doubt it holds.
 //!
 //! [`attempts`], [`hold`] and [`verify_red`] are pure: no clock, no randomness, no I/O. They do not
 //! raise a RED and do not end a freeze, because only a person's reset does that. They know nothing
 //! of votes or decisions. [`ActuatorProcess`] runs them over any store, in the real and in the
 //! simulated world, with two listeners. The RED line accepts only the pinned sentinel. On the hold
-//! line gates can ask, and change nothing. `main` adds the configuration file, redb, diagnostics,
-//! logs and signals.
+//! line, gates can ask what is held, but cannot change anything. `main` adds the configuration file, the
+//! database (redb), diagnostics, logs and signal handling.
 
 #![forbid(unsafe_code)]
 

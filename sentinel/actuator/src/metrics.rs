@@ -1,5 +1,5 @@
-//! The actuator's metrics, under the names in docs/reference/metrics.md. The actuator decides nothing by
-//! them.
+//! The actuator's metrics, under the names in docs/reference/metrics.md. No decision of the actuator
+//! depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -46,7 +46,7 @@ const REBASED: &str = "rebased";
 const COMPLETE: &str = "terminal";
 /// Answer to a command: the node accepted it.
 pub(crate) const ACCEPTED: &str = "accepted";
-/// Answer to a command: no answer.
+/// Answer to a command: no node has answered.
 pub(crate) const NO_ANSWER: &str = "none";
 /// The command that sends a test pulse.
 pub(crate) const PROVE: &str = "prove";
@@ -76,7 +76,8 @@ struct ActiveStop {
 }
 
 impl ActuatorMetrics {
-    /// Metrics of an actuator that resumes these attempts.
+    /// Registers the metrics. `active_stops` lists the stops that an earlier process began, each with the digest
+    /// of its current attempt.
     pub(crate) fn new(
         registry: &Registry,
         active_stops: impl Iterator<Item = (LatchNumber, Digest)>,
@@ -150,7 +151,8 @@ impl ActuatorMetrics {
         self.permits.increment();
     }
 
-    /// Records the current attempt for a latch.
+    /// Records the current attempt for a latch. Counts the attempt if it is new, and counts the attempt that it
+    /// replaces as rebased.
     pub(crate) fn record_attempt(&self, latch: LatchNumber, attempt: Digest) {
         let mut active_stops = self.lock();
         match active_stops.get_mut(&latch) {

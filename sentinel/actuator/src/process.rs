@@ -1,13 +1,14 @@
-//! A whole actuator over any store. Its parts start in this order:
+//! Starts and runs a whole actuator, over any store. Both `shell` and the simulator use this file. The
+//! parts start in this order:
 //!
 //! ```text
-//!   the roster's actuator? ─▶ HOLD and attempts read ─▶ RED line, hold line ─▶ repeats, journal
-//!     └─ not yet: the journal is followed until an act of the root names it
+//!   does the stored roster name this process? ─▶ load HOLD and attempts ─▶ RED line, hold line ─▶ background tasks
+//!     └─ no: read the journal to its end, and check the roster that is in force there
 //! ```
 //!
-//! The start waits for no node, with one exception: a replacement first asks the nodes whether the
-//! root has named it. Until a majority has shown all live grounds, HOLD is what was stored. Without
-//! a readable store it is everything.
+//! The start waits for no node, with one exception: a *replacement*, an actuator that takes over from a lost
+//! one, first asks the nodes whether the root has named it. HOLD stays as it was stored until a majority has
+//! shown all live *grounds*, the stops that are not reset. Without a readable store, HOLD is everything.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -53,7 +54,7 @@ pub struct ActuatorParts<S> {
     pub policy: Policy,
     /// Signs safety capabilities and permit beats.
     pub key: SigningKey,
-    /// The build and policy that the process runs as.
+    /// The build and policy of this process. They must match the pins in the roster.
     pub runs_as: ReportedPins,
     /// The actuator's certificate, with the role actuator and the name in the roster.
     pub credentials: Credentials,
@@ -147,7 +148,7 @@ impl ActuatorProcess {
 /// organism.
 ///
 /// # Errors
-/// [`StartFailure`] that says what does not belong to the rest.
+/// [`StartFailure`] that says which of the three does not match the others.
 pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,
@@ -161,7 +162,7 @@ pub(crate) fn own_genesis(
     Ok(genesis)
 }
 
-/// The stored data and the trust of an actuator at its start.
+/// What an actuator starts with: its stored data, and its *trust*, which has the roster and epochs in force.
 struct StartState {
     stored: Stored,
     trust: Trust,
@@ -196,6 +197,7 @@ async fn load_start_state<S: Store>(
         }
     }
     let mut stored = stored;
+    // The stored roster names another key, so this actuator is a replacement, and cannot rely on the stored HOLD.
     if !names_own_key(&stored_roster) {
         let store = parts.store.clone();
         let kept = follower.trust().kept().clone();
@@ -212,6 +214,7 @@ async fn load_start_state<S: Store>(
     }
     let pinned = &trust.in_force().roster.actuator;
     runs_as.check(pinned, kind)?;
+    // There has been a recovery, so the store may still describe an earlier history.
     if trust.history() > 0 {
         let store = parts.store.clone();
         let kept = trust.kept().clone();
@@ -222,7 +225,8 @@ async fn load_start_state<S: Store>(
     Ok(StartState { stored, trust })
 }
 
-/// Builds the state from the store, the parts around it, and the reader of the journal.
+/// Builds the shared context from the stored data, and resumes the stored attempts. Also returns the
+/// follower, which reads the journal from the stored position.
 async fn assemble<S: Store>(
     parts: ActuatorParts<S>,
     start_state: StartState,
@@ -239,7 +243,9 @@ async fn assemble<S: Store>(
     let mut effects = Vec::new();
     let verifier = RedVerifier { scope, sentinel: roster.sentinel.key, former: in_force.former_sentinels };
     let attempts = stored.attempts.iter().map(Vec::as_slice);
-    let (attempts, unreadable) = Attempts::open(signer, in_force.autonomy_epoch, attempts, 0, &mut effects);
+    // The actuator's clock counts milliseconds since its start.
+    let now = 0;
+    let (attempts, unreadable) = Attempts::open(signer, in_force.autonomy_epoch, attempts, now, &mut effects);
     for error in unreadable {
         tracing::warn!(%error, "the journal's events will restore this attempt");
     }

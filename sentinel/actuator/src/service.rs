@@ -1,9 +1,9 @@
-//! The two services: the RED line for the pinned sentinel, and the hold line for gates.
+//! The actuator's two gRPC services: the RED line for the pinned sentinel, and the hold line for gates.
 //!
 //! They have separate listeners, so that gates can never use up the sentinel's connections. The
-//! hold line leaves half of the process's file descriptors to the RED line. On the RED line only
-//! the pinned sentinel keeps its connection. Of all other peers the oldest is dropped first. A call
-//! runs to its end even if its caller disconnects.
+//! hold line leaves half of the process's file descriptors to the RED line. When too many peers
+//! connect to the RED line, the oldest connection is dropped, but never that of the pinned sentinel. A
+//! call of the sentinel runs to its end even if the sentinel disconnects.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -31,10 +31,11 @@ pub(crate) const HOLD_CALLERS: [Role; 2] = [Role::Gate, Role::Operator];
 /// oldest is dropped, so a higher limit gives the sentinel more time for its handshake. One source
 /// address may use the whole limit, because the sentinel may share its address with others.
 const UNAUTHENTICATED_MAX: usize = 1024;
-/// Most calls of one gate at a time. A RED waits behind the calls that arrived before it.
+/// Most calls of one gate at a time. The limit matters because a RED waits for the same lock, behind
+/// all calls that arrived before it.
 const CALLS_PER_GATE_MAX: usize = 256;
 
-/// The limits of the RED line. One caller needs few connections.
+/// The limits of the RED line. Its only legitimate caller, the sentinel, needs few connections.
 pub(crate) fn red_limits() -> Limits {
     Limits {
         connections_per_source_max: 16,
@@ -87,7 +88,7 @@ impl<S: Store> HoldService<S> {
 }
 
 /// Runs a call to its end, even if the caller disconnects. A message that the sentinel did not sign
-/// is logged as a warning: another party may have its certificate, or its key may be wrong.
+/// is logged as a warning: another party may have the sentinel's certificate, or the sentinel may use a wrong key.
 async fn run_to_completion<T: Send + 'static>(
     metrics: &ActuatorMetrics,
     call: impl Future<Output = Result<T, MessageRefused>> + Send + 'static,
@@ -109,7 +110,7 @@ fn stopping() -> Status {
     NoAnswer::Unavailable.status("the actuator is stopping")
 }
 
-/// The fields of an answer that name the last stored RED.
+/// Returns the number and the outbox hash of the last stored RED, in the form that an answer needs.
 fn acknowledged(seen: SeenV1) -> (u64, Vec<u8>) {
     (seen.number.0, seen.root.0.to_vec())
 }

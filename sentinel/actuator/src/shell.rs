@@ -1,4 +1,6 @@
-//! Connects the actuator to the shell that all processes share.
+//! Runs the actuator as a program. The *shell* is the part of `main` that all services share: arguments,
+//! configuration, logs, diagnostics and signal handling. This file tells the shell how to read the actuator's
+//! files, and how to start and run it.
 
 use std::future::Future;
 
@@ -70,9 +72,9 @@ impl Service for Actuator {
         let data = config.data;
         let store = world::blocking(move || RedbStore::open_reserved(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
-        let memory = store.clone();
+        let shared_store = store.clone();
         let genesis = (config.genesis.as_path(), &files.genesis);
-        let is_empty = move || knows_no_journal(&memory);
+        let is_empty = move || knows_no_journal(&shared_store);
         founding::agree(genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = ActuatorProcess::start(ActuatorParts {

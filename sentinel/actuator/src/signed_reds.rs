@@ -1,8 +1,8 @@
-//! The signed REDs behind HOLD. If the sentinel is lost, its successor gets them, and raises again
-//! those that the journal lacks.
+//! Keeps the signed REDs that have led to HOLD. If the sentinel is lost, its successor fetches these REDs,
+//! and raises again those that the journal lacks.
 //!
-//! They stay until HOLD is empty. After a replacement that takes a reset, which the new sentinel
-//! allows only after it has taken them.
+//! The REDs are kept until HOLD is empty, which is long enough: after the sentinel is replaced, HOLD becomes
+//! empty only through a reset, and the new sentinel allows that reset only after it has fetched the REDs.
 
 use redlatch_types::{Canonical, Envelope, PublicKey};
 
@@ -45,7 +45,7 @@ impl SignedReds {
         std::mem::take(&mut self.is_changed).then(|| self.reds.to_canonical())
     }
 
-    /// The bytes of the REDs that an earlier sentinel than `current` has signed.
+    /// The bytes of the REDs that former sentinels have signed. `current` is the key of the present sentinel.
     pub(crate) fn of_former_sentinels(&self, current: PublicKey) -> Vec<Vec<u8>> {
         self.reds.iter().filter(|it| it.key != current).map(Canonical::to_canonical).collect()
     }

@@ -1,6 +1,9 @@
 //! The actuator's store: HOLD, attempts, grounds that are not reset, and the position in the
 //! journal.
 //!
+//! The store also has the *trust*: the roster and epochs in force, from which the actuator knows whose
+//! signatures a receipt needs. A *ground* is the journal's numbered reason for a freeze.
+//!
 //! HOLD is one row. If its bytes differ from what was written, HOLD is *everything*.
 
 use std::collections::BTreeMap;
@@ -37,25 +40,25 @@ pub enum StoredDataError {
     Unreadable(&'static str),
 }
 
-/// The actuator's knowledge of the journal. It has taken every leaf before `next`.
+/// The actuator's knowledge of the journal. It has processed every leaf before `next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct KnownV1 {
-    /// The first leaf that was not taken yet, or that belongs to a latch whose stop is not
-    /// complete.
+    /// Where reading continues after a restart: at the first unprocessed leaf, or at the first latch whose stop
+    /// is not complete, whichever is earlier.
     #[n(0)]
     pub next: u64,
     /// The last RED that the journal latched in order.
     #[n(1)]
     pub watermark: SeenV1,
-    /// All latches up to this one were taken.
+    /// All latches up to this one were processed.
     #[n(2)]
     pub latches: LatchNumber,
     /// Leaves before this one belong to a sentinel that the root has replaced. Its REDs are in
     /// another chain.
     #[n(3)]
     pub chain_from: u64,
-    /// The history of the journal that this is about. `None` for the first one.
+    /// The number of the journal's history that this record describes. `None` if there has been no recovery.
     #[n(4)]
     pub history: Option<u64>,
 }
@@ -71,9 +74,9 @@ pub(crate) struct Stored {
     pub(crate) trust: Option<TrustV1>,
 }
 
-/// Reads the whole store. Rows that cannot be read are left out. The journal's leaves lead to them
-/// again, and HOLD stays as wide as it is until then. Only the trust must be readable, because a
-/// new one cannot be proven without the earlier nodes.
+/// Reads the whole store. Rows that cannot be read are left out. Reading the journal restores their
+/// content, and until then HOLD is not narrowed. Only an unreadable trust is an error, because proving
+/// the trust again would need the nodes of earlier rosters.
 pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
     let attempts = read_table(store, ATTEMPTS)?.into_iter().map(|(_, value)| value);
     let mut grounds = BTreeMap::new();
@@ -105,7 +108,8 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
     })
 }
 
-/// Whether this actuator remembers no journal. Any doubt counts as a memory.
+/// Whether the store has neither a position in the journal nor a trust. Returns `false` if the store cannot
+/// be read.
 pub fn knows_no_journal<S: Store>(store: &S) -> bool {
     let mut keys = [KNOWN, TRUST].into_iter();
     keys.all(|key| matches!(store.get(JOURNAL, key), Ok(None)))
@@ -126,9 +130,11 @@ pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &TrustV1) -> Re
     })
 }
 
-/// Returns what the store has about this history of the journal. If it is about an earlier one, it
-/// may rest on leaves that are lost: then HOLD becomes everything, and the rest is deleted. The
-/// actuator reads the journal from its first leaf again.
+/// Prepares the store for the given `history` of the journal, and returns the store's contents.
+///
+/// Contents that describe an earlier history may depend on leaves that a recovery has lost. In that case HOLD
+/// becomes everything, attempts and grounds are deleted, and the actuator reads the journal from its first
+/// leaf again. Otherwise `stored` is returned unchanged.
 pub(crate) fn enter_history<S: Store>(
     store: &S,
     stored: Stored,

@@ -1,5 +1,6 @@
-//! Checks REDs and beats: the pinned sentinel must have signed them, for this organism. The RED of
-//! a latch may come from an earlier sentinel.
+//! Checks the sentinel's messages before the actuator acts on them: REDs, test pulses and *beats*, its
+//! regular signs of life. The pinned sentinel must have signed them, for this organism. Only the RED of a
+//! latch may come from an earlier sentinel.
 //!
 //! ```text
 //!   Envelope ─▶ organism? key? signature? ─▶ AuthenticRed ─▶ scopes to hold (mandate)
@@ -7,7 +8,7 @@
 //!
 //! Only a wrong key, a wrong organism and an invalid signature are refused. An authentic RED holds
 //! everything if it cannot be read, names something unknown, or comes from an earlier organism
-//! epoch. The journal uses the same function `mandate()`.
+//! epoch. The journal computes what a RED stops with the same function, `mandate()`.
 
 use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{RedScope, SentinelBeatV1, SentinelRedOutboxV1, SovereignActionIntentV1, TestPulseV1};
@@ -50,8 +51,8 @@ pub struct RedVerifier {
     pub scope: Scope,
     /// The pinned key of the sentinel.
     pub sentinel: PublicKey,
-    /// Keys of sentinels that the root has replaced. Their new messages are refused. Their latched
-    /// REDs still get their stop.
+    /// Keys of sentinels that the root has replaced. Their new messages are refused. The actuator
+    /// still carries out the stops of their latched REDs.
     pub former: Vec<PublicKey>,
 }
 
@@ -60,8 +61,9 @@ pub struct RedVerifier {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthenticRed {
     signed: SignedBytes,
+    /// The decoded outbox entry. `None` if this build cannot read it, or if its chain hash is wrong.
     entry: Option<SentinelRedOutboxV1>,
-    /// Whether the RED counts as one of the organism epoch in force.
+    /// Whether the RED is treated as signed in the organism epoch in force. If not, it stops everything.
     is_in_epoch: bool,
 }
 
@@ -95,7 +97,7 @@ impl RedVerifier {
         open_red(envelope, is_in_epoch)
     }
 
-    /// Checks a beat. Beats of another organism epoch are refused, because a beat permits.
+    /// Checks a beat. Beats of another organism epoch are refused, because a beat lets gates act.
     ///
     /// # Errors
     /// [`NotAuthentic`]. The beat then does not count.
@@ -136,7 +138,7 @@ fn open_red(envelope: &Envelope, is_in_epoch: bool) -> Result<AuthenticRed, NotA
 }
 
 impl AuthenticRed {
-    /// The entry, if this build can read it and its root is correct.
+    /// The entry, if this build can read it and its chain hash (the outbox root) is correct.
     pub fn entry(&self) -> Option<&SentinelRedOutboxV1> {
         self.entry.as_ref()
     }
@@ -157,7 +159,7 @@ impl AuthenticRed {
     }
 
     /// The RED's mandate. `source` is the intent that the RED names, if its bytes are known. If the
-    /// mandate needs them and they are missing, the RED stops everything.
+    /// mandate needs those bytes and they are missing, the RED stops everything.
     pub fn mandate(&self, source: Option<&SovereignActionIntentV1>) -> Mandate {
         let readable = self.entry.as_ref().filter(|_| self.is_in_epoch);
         let Some(entry) = readable else {

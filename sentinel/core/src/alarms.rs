@@ -7,10 +7,13 @@
 //!                              two sizes ──▶ only claimed by the accuser ────┴─▶ RED of scope everything
 //! ```
 //!
-//! For two heads of different sizes nobody can prove that no consistency proof exists. A failing
-//! proof shows nothing, because anybody can make one. So the accuser's claim suffices for a stop,
-//! and such stops are limited. While the RED of an alarm stands, no other one follows. The same two
-//! heads raise no second RED after its reset.
+//! A *consistency proof* shows that a larger head extends a smaller one. An accuser cannot prove that
+//! no such proof exists, and an invalid proof shows nothing, because anyone can make one up. So for two
+//! heads of different sizes, the accuser's claim is enough for a stop.
+//!
+//! Two limits keep an accuser from stopping everything again and again. While the RED of an
+//! alarm *stands* (is not reset), further alarms with the same cause raise no RED. After the reset, the same two
+//! heads raise no second RED.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
@@ -46,7 +49,7 @@ pub enum NoAlarm {
     /// A head belongs to another organism, or to another history of this one.
     #[error("at least one head belongs to another journal")]
     OtherJournal,
-    /// No node has signed one of the heads.
+    /// At least one of the heads has no signature of a node.
     #[error("no node of the roster in force has signed both heads")]
     NotSigned,
     /// Both heads can belong to one journal.
@@ -58,12 +61,12 @@ pub enum NoAlarm {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct AlarmsV1 {
-    /// The digest of the two heads of each alarm, the latest last.
+    /// For each answered alarm, the digest of its two heads. The oldest alarm comes first.
     #[n(0)]
     pub heard: Vec<Digest>,
 }
 
-/// The alarms that were answered.
+/// The alarms that the sentinel has answered with a RED.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alarms(AlarmsV1);
 
@@ -73,7 +76,8 @@ impl Alarms {
         Alarms(kept)
     }
 
-    /// Checks an alarm. `None` if it was answered before.
+    /// Checks an alarm, and returns the stop that it asks for. `None` if an alarm with the same two heads was
+    /// answered before.
     ///
     /// # Errors
     /// [`NoAlarm`] if the signer may not raise alarms, or if the heads prove nothing about this
@@ -110,12 +114,12 @@ impl Alarms {
     }
 }
 
-/// The name of an alarm's cause. While a RED stands for this cause, no other one follows.
+/// The name of an alarm's cause. While a RED stands for this cause, the cause raises no further RED.
 pub fn cause(alarm: &HeadsContradictV1) -> Result<Name, NoAlarm> {
     Ok(Heads::parse(alarm)?.cause())
 }
 
-/// The name of the party that signs with `key`.
+/// The name of the verifier or node that signs with `key`. `None` if the roster has no such party.
 fn accuser(key: &PublicKey, roster: &RosterV1) -> Option<String> {
     let verifier = roster.verifier_by_vote_key(key);
     let verifier = verifier.map(|it| format!("verifier {}", it.verifier_id));
@@ -130,7 +134,8 @@ struct Heads {
 }
 
 impl Heads {
-    /// The two heads, and the nodes that signed both.
+    /// Parses the two heads, and checks that each belongs to the watched journal and is signed by a node. Also
+    /// returns the nodes that signed both.
     fn read(alarm: &HeadsContradictV1, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
         let heads = Heads::parse(alarm)?;
         if heads.smaller.origin != *watched.origin || heads.larger.origin != *watched.origin {
@@ -176,7 +181,7 @@ impl Heads {
         Digest::of(texts.concat().as_bytes())
     }
 
-    /// What the accuser shows or claims, for people.
+    /// Describes what the accuser shows or claims, for the reason of the RED.
     fn accusation(&self) -> String {
         let smaller = self.smaller.size;
         let larger = self.larger.size;
@@ -195,7 +200,7 @@ fn parse_note(note: &Bytes) -> Result<Note, NoAlarm> {
     note.ok_or(NoAlarm::NotHeads)
 }
 
-/// The nodes that signed a head. Signatures of witnesses alone do not make a head.
+/// The nodes that signed a head. Signatures of witnesses do not count here.
 fn signers(head: &Note, watched: Watched<'_>) -> Vec<Name> {
     let Watched { origin, roster } = watched;
     let has_signed = |key: Result<VerifierKey, KeyError>| {
@@ -211,7 +216,8 @@ fn signers(head: &Note, watched: Watched<'_>) -> Vec<Name> {
     signed.map(|node| node.name.clone()).collect()
 }
 
-/// The nodes that signed both heads, for people. An honest node signs one history only.
+/// Lists the nodes that signed both heads, for the reason of the RED. They are suspects, because an honest
+/// node signs only one history.
 fn list_signers(signed_both: &[Name]) -> String {
     let names: Vec<&str> = signed_both.iter().map(Name::as_str).collect();
     if names.is_empty() { String::new() } else { format!("; {} signed both", names.join(" and ")) }

@@ -2,7 +2,7 @@
 //! outbox.
 //!
 //! A beat does not prove that a node lives or that all is well. If beats stop, the actuator holds
-//! everything. If a beat names a RED that the actuator has not received, the actuator also denies.
+//! everything. It also denies everything if a beat names a RED that it has not received.
 //! The receiver decides how old a beat may be.
 
 use redlatch_types::records::SentinelBeatV1;
@@ -17,8 +17,8 @@ pub struct BeatCounter {
 }
 
 impl BeatCounter {
-    /// The next beat. The caller signs it. It names the outbox as stored, so call this only after
-    /// the effects of the last input have been carried out.
+    /// Returns the next beat, for the caller to sign. A beat must name a RED that is already stored, so call
+    /// this only after the outbox's effects have been carried out.
     pub fn next(&mut self, outbox: &Outbox) -> SentinelBeatV1 {
         self.sequence = self.sequence.saturating_add(1);
         let head = outbox.head();

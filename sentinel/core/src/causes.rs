@@ -1,8 +1,12 @@
-//! Causes of REDs that no intent has triggered, and who reported them.
+//! Decides whether a signal or an alarm needs a new RED, or whether an existing RED covers it.
+//!
+//! A *trip* is the demand for a stop that no intent has triggered. Its *cause* is the name of the signal or
+//! alarm. This file remembers the last RED of each cause, and who reported the cause. A RED *stands* until
+//! it is reset.
 //!
 //! ```text
-//!   Trip ─▶ does a RED stand on at least its scope, for this cause or by the same reporter? ── yes ─▶ that one
-//!                                                                                            └─ no ──▶ a new one
+//!   Trip ─▶ does a standing RED cover its scope, with the same cause or the same reporter? ── yes ─▶ that RED
+//!                                                                                           └─ no ──▶ a new RED
 //! ```
 //!
 //! Every RED raises the autonomy epoch, which voids every permission that was issued before, for
@@ -69,13 +73,14 @@ impl Causes {
         self.0.reds.get(cause).map(|it| it.red).unwrap_or_default()
     }
 
-    /// The standing RED that covers a trip. It stops at least the trip's scope, and has the same
-    /// cause or the same reporter.
+    /// Returns the standing RED that covers a trip, or `None` if the trip needs a new RED. A covering RED stops
+    /// at least the trip's scope. It also has the same cause or the same reporter, or was triggered by an
+    /// intent of that reporter.
     pub fn standing(&self, trip: &Trip, outbox_status: OutboxStatus<'_>) -> Option<OutboxEpoch> {
         let same_cause = self.0.reds.get(&trip.cause);
         let reporter = trip.reporter.as_ref();
-        let is_theirs = |it: &&RaisedV1| reporter.is_some() && it.reporter.as_ref() == reporter;
-        let same_reporter = self.0.reds.values().filter(is_theirs);
+        let has_same_reporter = |it: &&RaisedV1| reporter.is_some() && it.reporter.as_ref() == reporter;
+        let same_reporter = self.0.reds.values().filter(has_same_reporter);
         let mut reds = same_cause.into_iter().chain(same_reporter).map(|it| it.red);
         reds.find(|red| stands(*red, &trip.call.scope, outbox_status))
             .or_else(|| outbox_status.red_triggered_by(reporter?, &trip.call.scope))
@@ -88,7 +93,8 @@ impl Causes {
         self.standing(trip, outbox_status).is_none() && open.any(|it| it.scope == trip.call.scope)
     }
 
-    /// Every cause with a standing RED, and the present number of that RED.
+    /// Every cause with a standing RED, and the present number of that RED. The number changes when a RED is
+    /// signed again after a recovery of the journal.
     pub fn all_standing<'a>(
         &'a self,
         outbox_status: OutboxStatus<'a>,
@@ -100,7 +106,7 @@ impl Causes {
         })
     }
 
-    /// Records the RED for a cause, whether new or not. Returns the record to store.
+    /// Records which RED covers a cause. That RED may be new, or may have stood already. Returns the record to store.
     pub fn raised(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &CausesV1 {
         let reds = &mut self.0.reds;
         reds.insert(cause, RaisedV1 { red, reporter });
@@ -115,8 +121,8 @@ impl Causes {
     }
 }
 
-/// Whether this RED stands and stops at least this scope. The RED with number 0 replaces all REDs
-/// for which the outbox had no room.
+/// Whether this RED stands and stops at least this scope. A standing RED with number 0 matches every `red`,
+/// because it replaces all REDs for which the outbox had no room.
 fn stands(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -> bool {
     const NO_ROOM: OutboxEpoch = OutboxEpoch(0);
     let mut standing = outbox_status.standing.iter();
@@ -124,8 +130,8 @@ fn stands(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -
 }
 
 /// Prepares simultaneous trips, so that they raise few REDs. Trips on everything come first,
-/// because their RED covers the others. Trips of one reporter on one scope all get the verbs of
-/// each other.
+/// because their RED covers the others. Trips with the same reporter and scope will share one RED,
+/// so each of them gets the verbs of all of them.
 pub(crate) fn merge_trips(mut trips: Vec<Trip>) -> Vec<Trip> {
     let all = trips.clone();
     for trip in &mut trips {

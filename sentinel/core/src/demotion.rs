@@ -1,14 +1,16 @@
-//! The demotion signal: runners report an agent that has too many errors.
+//! The demotion signal: runners report an agent that has too many errors. This file checks such a *reading*, and
+//! turns it into a *trip*, the demand for a RED.
 //!
 //! ```text
 //!   reading about an agent ─▶ runner of the evidence rule? · present epoch? ─▶ Trip on that agent, with `demote`
 //! ```
 //!
-//! Unlike other signals, this one keeps no reading. The demotion itself removes the cause, because the agent's cases
-//! begin again. So a reset waits for no new reading, also after a restart.
+//! Unlike other signals, this one keeps no reading. The demotion itself removes the cause, because the agent's track
+//! record begins again. So a reset does not wait for a new reading, not even after a restart.
 //!
-//! Each RED lowers the agent by one tier, so all reports of the same errors must give one RED. They have one cause
-//! while that RED stands. After its reset they have an earlier epoch.
+//! Each RED lowers the agent by one tier, so all reports of the same errors must give one RED. Until that RED is
+//! reset, further reports have the same cause, and join the RED. After the reset they are ignored, because they name an
+//! autonomy epoch that has ended.
 
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::mandate::NegativeVerb;
@@ -36,16 +38,16 @@ pub enum NoDemotion {
     /// The configuration lacks the demotion signal, or the reading is of another signal.
     #[error("the sentinel has no signal {0} that names an agent: see docs/operate/sentinel.md#demotion")]
     NoSignal(Name),
-    /// Persons have not chosen this reporter.
+    /// The constitution's evidence rule does not list this reporter as a runner.
     #[error("the evidence rule does not list the runner {0}")]
     NotListed(SubjectId),
-    /// A runner must not stop the persons who could reset its RED.
+    /// The subject is not an agent. A runner must not stop the persons who could reset its RED.
     #[error("{0} is not an agent")]
     NoAgent(SubjectId),
 }
 
 impl AgentReading {
-    /// The stop that the reading asks for. `None` if it has no errors or is outdated.
+    /// The stop that the reading asks for. `None` if the reading reports no errors, or is from an earlier epoch.
     ///
     /// # Errors
     /// [`NoDemotion`]. With a reading of 0, a runner learns whether its reports would be accepted.
@@ -66,7 +68,8 @@ impl AgentReading {
         if rule.is_none_or(|it| !it.runners.contains(reporter)) {
             return Err(NoDemotion::NotListed(reporter.clone()));
         }
-        // A later epoch counts: a stop must not wait until the sentinel has read the journal.
+        // A reading from a later epoch than the known one is accepted, because a stop must not wait until the
+        // sentinel has read the journal.
         if errors <= 0 || self.epoch < in_force.autonomy_epoch {
             return Ok(None);
         }
@@ -75,7 +78,8 @@ impl AgentReading {
         }
         Ok(Some(Trip {
             cause: cause(agent),
-            // With a reporter, the trip could join another RED of this runner, which demotes no agent.
+            // Name no reporter. Otherwise the trip could join another RED of this runner, and that RED would not
+            // demote the agent.
             reporter: None,
             call: RedCall {
                 scope: RedScope::Subject(agent.clone()),
@@ -91,7 +95,7 @@ impl AgentReading {
     }
 }
 
-/// The cause of an agent's demotion. A digest replaces a name that is too long.
+/// The cause of an agent's demotion. If the agent's name is too long for a cause, its digest is used instead.
 fn cause(agent: &SubjectId) -> Name {
     let digest = Digest::of(agent.as_str().as_bytes()).to_string();
     Name::new(&format!("{DEMOTION_SIGNAL}/{agent}"))

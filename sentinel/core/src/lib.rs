@@ -10,14 +10,18 @@
 //!                              └── proven events of the journal, and time for retries
 //! ```
 //!
+//! A *freeze* is the journal's leaf that stores an intent. A *beat* is the sentinel's signed sign of life.
+//! The crate `redlatch-sentinel` runs this core as a service.
+//!
 //! This crate keeps two promises. A signed RED is never lost: it is stored before it is
-//! sent, and sent until the journal has recorded it and the end of its stop. No GREEN is stated
+//! sent, and sent until the journal has recorded it and the end of its stop. The sentinel gives no GREEN
 //! while another party remembers a longer or different outbox ([`outbox::Health`]).
 //!
-//! Inputs are methods. Effects are values, and the caller must carry them out in order. If an
-//! [`outbox::Effect::Persist`] fails, the process must end before the next effect.
+//! The caller passes each input to a method, which returns the resulting I/O as a list of *effects*. The caller
+//! must carry out the effects in order. If an [`outbox::Effect::Persist`] fails, the process must end before the
+//! next effect.
 //!
-//! This crate does not send, store, sign verdicts, read a clock or draw randomness. It does not
+//! This crate does not send, store, sign verdicts, read a clock or generate random values. It does not
 //! decide about intents, because the journal does that, and it permits nothing alone.
 
 #![forbid(unsafe_code)]

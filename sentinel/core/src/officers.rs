@@ -5,10 +5,12 @@
 //!   genesis ─▶ subjects ──SubjectChanged, proven──▶ enrolled · another key · revoked
 //! ```
 //!
-//! Of all proven leaves about a subject, the one with the highest position counts. Leaves can
-//! arrive out of order, because the proof of an enrolment waits for witnesses and that of a
-//! revocation does not. So an older leaf never enrols a revoked subject again. The sentinel asks no
-//! node when an order comes, so a stop can be ordered while the whole cluster is down.
+//! Leaves can arrive out of order, because the proof of an enrolment waits for witnesses and that of a
+//! revocation does not. So of all proven leaves about a subject, only the leaf with the highest position
+//! counts, and an older leaf never enrols a revoked subject again.
+//!
+//! The sentinel checks an order against this list, without asking a node. So a stop can be ordered while
+//! the whole cluster is down.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +24,7 @@ use redlatch_types::{PublicKey, SubjectId};
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct OfficerV1 {
-    /// Position of the leaf. 0, the genesis, for a subject that the genesis names.
+    /// Position of the leaf. It is 0 for a subject from the genesis.
     #[n(0)]
     pub position: u64,
     /// The subject.
@@ -45,7 +47,7 @@ impl Officers {
         officers
     }
 
-    /// Takes a proven event. Returns the subject if it has changed. The caller must store it before
+    /// Applies a proven event. Returns the subject's record if it has changed. The caller must store it before
     /// the next leaf is read.
     pub fn take(&mut self, proven: &ProvenEvent) -> Option<OfficerV1> {
         let Event::SubjectChanged(subject) = proven.event() else {
@@ -55,7 +57,7 @@ impl Officers {
         self.insert_if_later(officer.clone()).then_some(officer)
     }
 
-    /// Returns `false` if a later leaf about this subject is known.
+    /// Inserts the record, unless the same or a later leaf about this subject is known. Returns whether it did.
     fn insert_if_later(&mut self, officer: OfficerV1) -> bool {
         let id = &officer.subject.subject_id;
         let known = self.0.get(id).map(|it| it.position);

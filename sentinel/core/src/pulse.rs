@@ -1,13 +1,14 @@
-//! The proof test of the stop path: the sentinel sends test pulses along the way of a RED, and
-//! measures how long ago one arrived.
+//! The proof test of the stop path: the sentinel sends test pulses along the path that a RED takes,
+//! and tracks the age of the last pulse that arrived.
 //!
 //! ```text
 //!   due ─▶ TestPulseV1 ─▶ actuator ─▶ journal ─▶ StopPathProven, proven ─▶ age = now - time of sending
 //! ```
 //!
-//! A pulse has arrived only when its leaf is proven. It names the latest *state time*, the
-//! journal's clock, that the sentinel knows. Ages come from the monotonic clock of the process that
-//! sent the pulse. So pulses of an earlier process count in the journal, but not here.
+//! A pulse has arrived only when its leaf is proven. *State time* is the journal's clock, and
+//! each pulse contains the latest state time that the sentinel knows. Ages are measured with the monotonic
+//! clock of the process that sent the pulse. So this file ignores the pulses of an earlier process, although
+//! the journal accepts them.
 
 use std::collections::BTreeMap;
 
@@ -47,18 +48,19 @@ impl Pulses {
         Some(TestPulseV1 { state_time })
     }
 
-    /// Takes the proof that a pulse arrived. Returns when the pulse was sent, if this process sent
-    /// it.
+    /// Records the proof that a pulse arrived. Returns the time at which the pulse was sent. `None` if the event
+    /// is not about a pending pulse of this process.
     pub fn handle_event(&mut self, event: &ProvenEvent) -> Option<u64> {
-        let Event::StopPathProven(as_of, known_at, ..) = event.event() else {
+        let Event::StopPathProven(pulse_state_time, arrival_state_time, ..) = event.event() else {
             return None;
         };
-        let sent_at = self.sent.get(as_of).copied()?;
-        self.sent.retain(|state_time, _| state_time > as_of);
+        let sent_at = self.sent.get(pulse_state_time).copied()?;
+        self.sent.retain(|state_time, _| state_time > pulse_state_time);
         self.last_arrived = self.last_arrived.max(Some(sent_at));
         // After a long idle time the first pulse names an old state time, so the journal counts it
-        // as old. Its arrival has produced a newer state time, so send another pulse soon.
-        let is_outdated = known_at.saturating_sub(*as_of) > 2 * PROOF_TEST_EVERY_MS;
+        // as old. Its arrival has produced a newer state time. So leave `due` unchanged, and the next pulse follows
+        // soon.
+        let is_outdated = arrival_state_time.saturating_sub(*pulse_state_time) > 2 * PROOF_TEST_EVERY_MS;
         if !is_outdated {
             self.due = sent_at.saturating_add(PROOF_TEST_EVERY_MS);
         }
@@ -78,12 +80,14 @@ impl Pulses {
 }
 
 /// How far state time is ahead of this machine's clock, in milliseconds. Negative if it is behind.
-/// `known_at` is the state time at which the journal took the pulse. The result allows for the age
-/// of the last tick and for the time between sending and reading.
-pub fn clock_skew(known_at: u64, sent_clock: u64, read_clock: u64) -> i64 {
+///
+/// `arrival_state_time` is the state time at which the journal accepted a pulse. `sent_clock` and `read_clock`
+/// are this machine's clock when the pulse was sent, and when its proof was read. Any state time between those
+/// two counts as no skew. State time may also lag by the age of the journal's last tick.
+pub fn clock_skew(arrival_state_time: u64, sent_clock: u64, read_clock: u64) -> i64 {
     let earliest = sent_clock.saturating_sub(TICK_AGE_MS_MAX);
-    let ahead = known_at.saturating_sub(read_clock);
-    let behind = earliest.saturating_sub(known_at);
+    let ahead = arrival_state_time.saturating_sub(read_clock);
+    let behind = earliest.saturating_sub(arrival_state_time);
     let millis = |span: u64| i64::try_from(span).unwrap_or(i64::MAX);
     millis(ahead) - millis(behind)
 }

@@ -5,9 +5,13 @@
 //!   earlier intents                └▶ tripwires ─▶ satisfied · trips (RED)
 //! ```
 //!
-//! A [`Limit`] can only withhold an intent, and a [`Tripwire`] can only call RED. So missing
-//! evidence stops no agent, and harm is never merely withheld. Empty lists allow nothing, and
-//! a tripwire without conditions never trips.
+//! The judge in `verdict` calls these rules for each intent. A [`Limit`] can only withhold an intent, and a
+//! [`Tripwire`] can only *trip*, which means that it calls for a RED. So missing evidence never stops an agent,
+//! and a harmful intent always causes a stop. An empty list of allowed resources allows nothing, and a
+//! tripwire without conditions never trips.
+//!
+//! A subject *freezes* an intent when it has the journal store the intent. A *case* here is one intent, with
+//! everything that the rules need to judge it.
 //!
 //! Rules read no clock. Every time is *state time*, the journal's clock, and comes from a proof.
 //! Rules remember nothing. The caller passes the earlier intents as [`EarlierIntents`].
@@ -30,8 +34,8 @@ pub struct Rules {
     pub limits: Vec<Limit>,
     /// Rules that can only call RED.
     pub tripwires: Vec<Tripwire>,
-    /// Most milliseconds between the proof that an intent was frozen and the highest state time
-    /// that the sentinel knows.
+    /// Highest allowed age of the proof that an intent was frozen, in milliseconds. The age is measured at the
+    /// highest state time that the sentinel knows.
     pub proof_age_ms_max: u64,
 }
 
@@ -40,7 +44,7 @@ pub struct Rules {
 pub enum Limit {
     /// The resource must be in one of these.
     Allowed(Vec<ResourceScope>),
-    /// Like [`Limit::Allowed`], and also for the repositories that persons have added.
+    /// Like [`Limit::Allowed`], but also allows the repositories that persons have added.
     AllowedOrAdded(AllowedOrAdded),
     /// The resource must be in none of these.
     Forbidden(Vec<ResourceScope>),
@@ -70,20 +74,24 @@ pub struct AllowedOrAdded {
 }
 
 impl AllowedOrAdded {
-    /// The proof of an addition may still wait for witnesses, and a WITHHELD would be final. So there
-    /// is no verdict about an unknown repository.
+    /// Judges by `scopes`, like a plain list of allowed resources, with one exception. A landing, call or release
+    /// in a realm that `scopes` does not name is allowed if its path has one of the `ref_prefixes`, and persons
+    /// have added the realm.
+    ///
+    /// If that realm is not known to be added, there is no verdict. The proof of its addition may still wait for
+    /// witnesses, and a WITHHELD would be final.
     fn judge(&self, case: &Case<'_>) -> Finding {
-        let named = Limit::Allowed(self.scopes.clone()).judge(case);
+        let finding_by_scopes = Limit::Allowed(self.scopes.clone()).judge(case);
         let payload = &case.intent.payload;
         let resource = payload.resource();
         if payload.land().is_none() && payload.call().is_none() && case.intent.promoted_manifest().is_none() {
-            return named;
+            return finding_by_scopes;
         }
         let allows = |it: &Text| !it.as_str().is_empty() && resource.path().starts_with(it.as_str());
         let is_added = self.repositories.iter().any(|it| it.as_str() == resource.realm());
         let is_named = self.scopes.iter().any(|it| it.repository.as_str() == resource.realm());
         if !self.ref_prefixes.iter().any(allows) || is_named {
-            return named;
+            return finding_by_scopes;
         }
         if is_added {
             finding("allowed-resources", Outcome::Satisfied, "persons have added it")
@@ -111,17 +119,17 @@ pub struct Tripwire {
     pub when: Vec<Condition>,
     /// The scope to stop.
     pub scope: TripScope,
-    /// Verbs in addition to freeze and fence. [`NegativeVerb::Rollback`] asks for the plan that the
-    /// intent binds.
+    /// What the stop does besides freezing the scope and raising the autonomy epoch (*fencing*).
+    /// [`NegativeVerb::Rollback`] uses the rollback plan that the intent contains.
     pub verbs: Vec<NegativeVerb>,
 }
 
 /// One condition of a tripwire.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
-    /// The resource is in this.
+    /// The intent's resource is in this scope.
     Resource(ResourceScope),
-    /// The action is this.
+    /// The action has this class.
     Action(ActionClass),
     /// The risk is this or higher.
     RiskAtLeast(RiskClass),
@@ -159,12 +167,12 @@ pub struct Epochs {
     pub autonomy: AutonomyEpoch,
 }
 
-/// Earlier intents of one subject: state times of their freezes.
+/// The state times at which the earlier intents of one subject were frozen. Quotas count these.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EarlierIntents {
-    /// Of all judged intents.
+    /// The times of all judged intents.
     pub judged: Vec<u64>,
-    /// Of the intents that got a GREEN.
+    /// The times of the intents that got a GREEN.
     pub green: Vec<u64>,
 }
 
@@ -221,7 +229,7 @@ pub struct RedCall {
     pub scope: RedScope,
     /// Verbs in addition to freeze and fence, in ascending order.
     pub verbs: Vec<NegativeVerb>,
-    /// The bound plan, if a rollback is requested.
+    /// If a rollback is requested, the digest of the rollback plan that the intent contains.
     pub rollback_plan: Option<Digest>,
     /// The intent, if scope or plan refer to it.
     pub source: Option<IntentDigest>,
@@ -232,7 +240,7 @@ pub struct RedCall {
 }
 
 impl RedCall {
-    /// The request for the outbox. The caller draws the id and passes the state time.
+    /// The request for the outbox. The caller generates the id and passes the state time.
     pub fn into_request(self, verdict_id: Digest, issued_at: u64) -> RedRequest {
         RedRequest {
             verdict_id,
@@ -286,7 +294,7 @@ impl Rules {
         Assessment { findings, conclusion }
     }
 
-    /// Takes the repositories whose addition is proven.
+    /// Sets the repositories that persons are proven to have added.
     pub fn set_repositories(&mut self, repositories: &BTreeSet<Name>) {
         for limit in &mut self.limits {
             if let Limit::AllowedOrAdded(allowed) = limit {
@@ -314,12 +322,12 @@ impl Rules {
 
 /// Adds a finding that does not come from the configured rules. It can only make the conclusion
 /// stricter.
-pub(crate) fn add_finding(conclusion: Conclusion, more: &Finding) -> Conclusion {
-    match (conclusion, more.outcome) {
+pub(crate) fn add_finding(conclusion: Conclusion, extra_finding: &Finding) -> Conclusion {
+    match (conclusion, extra_finding.outcome) {
         (Conclusion::Green | Conclusion::CannotJudge(_), Outcome::Withholds | Outcome::Trips) => {
-            Conclusion::Withheld(more.text.clone())
+            Conclusion::Withheld(extra_finding.text.clone())
         }
-        (Conclusion::Green, Outcome::CannotJudge) => Conclusion::CannotJudge(more.text.clone()),
+        (Conclusion::Green, Outcome::CannotJudge) => Conclusion::CannotJudge(extra_finding.text.clone()),
         (conclusion, _) => conclusion,
     }
 }
@@ -400,6 +408,7 @@ impl Limit {
     }
 }
 
+/// The objection if the intent names too little evidence, or names evidence that the sentinel does not hold.
 fn evidence_missing(case: &Case<'_>, at_least: usize) -> Option<String> {
     evidence_unnamed(case, at_least).or_else(|| {
         let mut named = case.intent.evidence.iter();
@@ -408,6 +417,7 @@ fn evidence_missing(case: &Case<'_>, at_least: usize) -> Option<String> {
     })
 }
 
+/// The objection if the intent names fewer than `at_least` different pieces of evidence.
 fn evidence_unnamed(case: &Case<'_>, at_least: usize) -> Option<String> {
     let named: BTreeSet<_> = case.intent.evidence.iter().collect();
     let found = named.len();
@@ -415,7 +425,7 @@ fn evidence_unnamed(case: &Case<'_>, at_least: usize) -> Option<String> {
 }
 
 impl Quota {
-    /// Whether the judged intent exceeds the quota, together with these earlier ones.
+    /// Whether the judged intent exceeds the quota, together with the intents frozen at the times in `earlier`.
     fn is_exceeded(&self, earlier: &[u64], case: &Case<'_>) -> bool {
         let window = self.window_ms.min(INTENT_TTL_MS_MAX);
         let start = case.window_end.saturating_sub(window);
@@ -439,8 +449,9 @@ impl Tripwire {
         !self.when.is_empty() && self.when.iter().all(|condition| condition.holds(case))
     }
 
-    /// Whether the tripwire still trips for the same intent now. A quota counts as long as its
-    /// window contains the intent. Any other combination ends when the intent is over.
+    /// Whether the tripwire still trips for the same intent now. A tripwire with a quota trips as long as
+    /// that quota is exceeded in the present window. A tripwire without a quota stops tripping when the intent
+    /// has expired, or its epoch has ended.
     pub(crate) fn still_trips(&self, case: &Case<'_>) -> bool {
         let has_quota = self.windows().next().is_some();
         (has_quota || !is_over(case)) && self.trips(case)
@@ -514,12 +525,13 @@ impl TripScope {
     }
 }
 
-/// Whether the intent's resource, or that of a part, is in `scope`. An empty prefix matches nothing.
+/// Whether any of the intent's `resources` is in `scope`. A scope with an empty prefix matches nothing.
 fn is_in(scope: &ResourceScope, intent: &SovereignActionIntentV1) -> bool {
     resources(intent).any(|it| it.covered_by(scope))
 }
 
-/// The resources of the action and of its parts.
+/// The resources of the action and of its *parts*, the actions that it bundles. For example, an admission can
+/// bundle a new key and a grant.
 fn resources(intent: &SovereignActionIntentV1) -> impl Iterator<Item = ResourceRef> {
     let parts = intent.payload.parts().into_iter().map(|it| it.resource());
     std::iter::once(intent.payload.resource()).chain(parts)

@@ -5,7 +5,7 @@
 //!   no reading for too long ─────────────────────▶ stale ──▶ no verdict in its scope, or Trip
 //! ```
 //!
-//! A *trip* calls RED. A reading has the lowest and the highest value since the last one, so a
+//! A *trip* is the demand for a RED. A reading has the lowest and the highest value since the last reading, so a
 //! short peak between two reports still trips. The RED stays in force even if the value returns to
 //! its bounds. Before a reset the value is checked again. A heartbeat is a signal without bounds
 //! that must not become stale.
@@ -49,7 +49,7 @@ pub struct Signal {
     pub when_silent: WhenSilent,
     /// The scope to stop.
     pub scope: RedScope,
-    /// Verbs in addition to freeze and fence.
+    /// What the stop does besides freezing the scope and raising the autonomy epoch.
     pub verbs: Vec<NegativeVerb>,
 }
 
@@ -100,8 +100,8 @@ impl Signals {
         Signals(signals.into_iter().map(watched).collect())
     }
 
-    /// Takes a report of `reporter`, or of the sentinel itself for `None`. Returns the signals that
-    /// are out of bounds.
+    /// Records the readings of `reporter`. `None` means that the sentinel has measured them itself. Returns a
+    /// trip for each reading that is out of bounds.
     ///
     /// # Errors
     /// [`ReportRefused`] if a reading is invalid, or belongs to another reporter.
@@ -134,8 +134,8 @@ impl Signals {
         Ok(merge_trips(trips))
     }
 
-    /// Whether this is the [demotion signal](crate::demotion), and it is watched. With a reporter, a signal of that name is
-    /// an ordinary one.
+    /// Whether `name` is the [demotion signal](crate::demotion), and that signal is configured. If the configuration
+    /// gives it a reporter, it is an ordinary signal, and this returns `false`.
     pub fn is_demotion(&self, name: &Name) -> bool {
         name.as_str() == DEMOTION_SIGNAL && self.own().any(|it| it == name)
     }
@@ -146,21 +146,23 @@ impl Signals {
         own.map(|it| &it.signal.name)
     }
 
-    /// All signals that are out of bounds by their last reading, or that are stale and stop for it.
+    /// Returns a trip for each signal whose last reading is out of bounds, and for each stale signal with
+    /// `WhenSilent::Stop`.
     pub fn tripping(&self, now: u64) -> Vec<Trip> {
         let all = self.0.values();
         let trips = all.filter_map(|it| it.out_of_bounds().or_else(|| it.stale(now)));
         merge_trips(trips.collect())
     }
 
-    /// Signals that were out of bounds at `since` or later. They may be within bounds again.
+    /// Returns the last trip of each signal that was out of bounds at `since` or later, even if the signal is
+    /// within its bounds again.
     pub fn tripped_since(&self, since: u64) -> Vec<Trip> {
         let last_trips = self.0.values().filter_map(|it| it.last_trip.as_ref());
         let later = last_trips.filter(|(at, _)| *at >= since);
         merge_trips(later.map(|(_, trip)| trip.clone()).collect())
     }
 
-    /// Signals without a reading. It is unknown whether they are within bounds.
+    /// Signals without a reading since the sentinel started. It is unknown whether they are within bounds.
     pub fn unread(&self) -> impl Iterator<Item = &Name> {
         let unread = self.0.values().filter(|it| it.last_reading.is_none());
         unread.map(|it| &it.signal.name)
@@ -202,7 +204,7 @@ impl Watched {
         Some(self.trip(&text))
     }
 
-    /// The trip if the signal is stale and calls RED then.
+    /// Returns a trip if the signal is stale and has `WhenSilent::Stop`.
     fn stale(&self, now: u64) -> Option<Trip> {
         let calls_red = self.signal.when_silent == WhenSilent::Stop;
         let trips = calls_red && self.age(now) > self.signal.silent_ms;

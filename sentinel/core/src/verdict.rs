@@ -1,18 +1,20 @@
 //! The judge: answers a proven freeze with GREEN, WITHHELD, a RED or no verdict.
 //!
 //! A *freeze* is the journal's leaf that stores the bytes of an intent. From then on the sentinel
-//! and the verifiers judge exactly these bytes. *State time* is the journal's clock.
+//! and the verifiers judge exactly these bytes. *State time* is the journal's clock. To *state* a verdict is
+//! to sign it and answer with it. A RED *stands* until it is reset. The outbox is *sound* if it has room, and
+//! the parties that remember it have confirmed it.
 //!
 //! ```text
-//!   handle_intent ─▶ remembered? ─▶ rules ─▶ Persist(judgement) ─▶ State(verdict to be sealed)
+//!   handle_intent ─▶ remembered? ─▶ rules ─▶ Persist(judgement) ─▶ State(verdict to be signed)
 //!                                       ├──▶ Raise(RED) ─▶ Persist(judgement)
-//!                                       └──▶ Silent(why): nothing is signed, asking again is fair
+//!                                       └──▶ Silent(why): nothing is signed, and the caller may ask again
 //! ```
 //!
 //! - A WITHHELD is final for this intent and the evidence held. With more evidence the intent may
 //!   be judged again.
 //! - The judge may state another GREEN for the same intent as long as no decision has used one.
-//! - A GREEN needs a sound outbox. A standing RED that covers the intent withholds it.
+//! - A GREEN needs a sound outbox. If a standing RED covers the intent, the intent is withheld.
 //! - A reset, the intent that ends REDs, is judged differently ([`reset`]): the REDs that it ends
 //!   do not withhold it.
 //! - A verdict is stored before it is stated. A RED is raised before its judgement is stored. So a
@@ -40,8 +42,8 @@ use crate::rules::{Case, Conclusion, EarlierIntents, Epochs, Finding, Limit, Red
 
 /// Most intents that are remembered. When the memory is full, new intents get no verdict.
 pub const JUDGED_MAX: usize = INTENTS_OPEN_MAX;
-/// Most sets of evidence for one intent that may be withheld. After that the intent gets no further
-/// verdict.
+/// Most times that one intent can be withheld, each time with a different set of evidence. After that, a new
+/// set of evidence gets no verdict.
 pub const TRIES_PER_INTENT_MAX: usize = 8;
 /// Most intents that tripped a rule and whose bytes are kept. A reset needs them to check the rule
 /// again.
@@ -67,8 +69,8 @@ pub struct FreezeFacts<'a> {
     pub state_time: u64,
     /// The epochs that the sentinel knows to be in force.
     pub epochs: Epochs,
-    /// Whether a leaf before these epochs still waits for its proof. A reset needs witnesses, so its
-    /// epoch can be proven first.
+    /// Whether a leaf from before these epochs still waits for its proof. That leaf may be a reset: the proof of
+    /// a reset needs witnesses, so the sentinel can learn of the new epoch before it learns of the reset.
     pub may_lack_reset: bool,
     /// The evidence that the sentinel holds. It has computed the digests itself.
     pub evidence_held: &'a BTreeSet<Digest>,
@@ -78,7 +80,7 @@ pub struct FreezeFacts<'a> {
     pub tripping: &'a [Trip],
 }
 
-/// Fresh random values for one verdict. The caller draws them.
+/// Fresh random values for one verdict. The caller generates them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VerdictIds {
     /// Unique id.
@@ -123,7 +125,7 @@ pub enum Silence {
     /// The judge cannot remember more intents.
     #[error("the sentinel remembers {JUDGED_MAX} intents already, which is its maximum")]
     MemoryFull,
-    /// Withheld too often.
+    /// The intent was withheld too often.
     #[error("withheld under {TRIES_PER_INTENT_MAX} different sets of evidence already")]
     TooManyTries,
     /// The verdict would expire before it is stated.
@@ -153,7 +155,7 @@ pub enum Stage {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct WithheldV1 {
-    /// Digest of the evidence that the sentinel held then.
+    /// Digest of the evidence that the sentinel held when it withheld the intent.
     #[n(0)]
     pub evidence_digest: Digest,
     /// The reason.
@@ -194,7 +196,8 @@ pub enum TripV1 {
     /// The intent's bytes, with which the rule can be checked again.
     #[n(1)]
     Kept(#[n(0)] Box<SovereignActionIntentV1>),
-    /// There was no room for the bytes. The cause counts as present until the judgement is deleted.
+    /// There was no room for the bytes. The rule cannot be checked again, so the judge must assume that it still trips
+    /// until the judgement is deleted.
     #[n(2)]
     NotKept,
 }
@@ -247,12 +250,13 @@ impl Judge {
         Ok(judge)
     }
 
-    /// Takes the repositories whose addition is proven.
+    /// Sets the repositories that persons are proven to have added.
     pub fn set_repositories<'a>(&mut self, repositories: impl Iterator<Item = &'a Name>) {
         self.rules.set_repositories(&repositories.cloned().collect());
     }
 
-    /// Takes a proven state time. The judge's time never goes back.
+    /// Advances the judge's time to a proven state time, and deletes the judgements that have expired. The
+    /// judge's time never goes back.
     pub fn handle_state_time(&mut self, state_time: u64, out: &mut Vec<Effect>) {
         self.now = self.now.max(state_time);
         while let Some((forget_at, intent)) = self.by_forget_at.first().copied() {
@@ -283,8 +287,8 @@ impl Judge {
         }
     }
 
-    /// Judges a frozen intent. Returns the findings, for people. They are empty if no rule was
-    /// checked.
+    /// Judges a frozen intent, and appends the answer to `out` as its last effect. Returns the findings, for
+    /// people. They are empty if no rule was checked.
     pub fn handle_intent(
         &mut self,
         facts: &FreezeFacts<'_>,
@@ -330,8 +334,9 @@ impl Judge {
         findings
     }
 
-    /// An earlier final answer: a WITHHELD with its reason, or the reason why there is no further
-    /// verdict.
+    /// Returns the answer that the judge's memory dictates, whatever the rules say. `Some(Ok(reason))` repeats an
+    /// earlier WITHHELD for the same evidence. `Some(Err(_))` says why the intent can get no verdict. `None` means
+    /// that the rules decide.
     fn earlier_answer(&self, digest: &IntentDigest, evidence: &Digest) -> Option<Result<Text, Silence>> {
         let Some(known) = self.judgements.get(digest) else {
             let is_full = self.judgements.len() >= JUDGED_MAX;
@@ -348,8 +353,9 @@ impl Judge {
         }
     }
 
-    /// Finds the answer, after all effects that must come first. A RED comes first of all: neither
-    /// an earlier WITHHELD nor a full memory prevents it.
+    /// Turns the conclusion into a verdict, with the reason if it is a WITHHELD. Appends the effects that must
+    /// come before the answer: raising REDs, and storing the judgement. REDs are handled first, so that neither
+    /// an earlier WITHHELD nor a full memory prevents them.
     fn conclude(
         &mut self,
         mut judgement: JudgementV1,
@@ -365,8 +371,8 @@ impl Judge {
                 self.keep(judgement, out);
                 return Err(Silence::Red);
             }
-            // Earlier REDs still stand and cover this, so no new one follows. Remember that the
-            // cause is still present.
+            // Standing REDs already cover every call, so no new RED is raised. Store the trip anyway, so that
+            // a reset checks this intent too.
             self.keep(judgement.clone(), out);
             conclusion = Conclusion::Withheld(Text::lossy(COVERED_BY_RED));
         }
@@ -445,7 +451,7 @@ impl Judge {
         }
     }
 
-    /// The record of a tripped rule. It keeps the intent's bytes, if there is room.
+    /// The record that an intent has tripped a rule. It keeps the intent's bytes, if there is room.
     fn trip_record(&self, digest: &IntentDigest, intent: &SovereignActionIntentV1) -> TripV1 {
         let is_kept = self.trips.contains(digest);
         if is_kept || self.trips.len() < TRIPS_KEPT_MAX {

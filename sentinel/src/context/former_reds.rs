@@ -1,5 +1,7 @@
 //! Raises the REDs of a replaced sentinel again, if another process remembers them and the journal
-//! lacks them.
+//! lacks them. To raise such a *former RED* again is to *inherit* it. A former RED is *settled* once the journal
+//! has latched it or this sentinel has inherited it. A RED is identified by its *root*, the hash of the outbox
+//! after it. A *beat* is a sentinel's signed sign of life, and names its last RED.
 //!
 //! ```text
 //!   1. journal:   latches ─────▶ settled
@@ -7,8 +9,8 @@
 //!   3. verifiers: signed beat ─▶ its last RED is not settled? ─▶ RED on everything
 //! ```
 //!
-//! A party's answer counts only after the steps above it. A GREEN needs these answers, so persons
-//! cannot reset the root's act before the REDs are raised.
+//! The steps run in this order: a party's answer is accepted only after the earlier steps are done. A GREEN
+//! needs these answers. So persons cannot reset the stop that came with the replacement before the REDs are raised.
 
 use std::sync::Arc;
 
@@ -22,16 +24,17 @@ use redlatch_watch::outbox::{Head, Memory};
 use super::SentinelContext;
 use crate::{driver, store};
 
-/// Stands for all REDs of which only the number is known. They share one RED on everything in each history.
-/// Otherwise a verifier with the old sentinel's key could stop everything after each reset.
+/// A placeholder root for all former REDs of which only the number is known. Together they cause at most one RED
+/// on everything in each history of the journal. Otherwise a verifier that has the old sentinel's key could forge a
+/// new beat after each reset, and stop everything again.
 const UNKNOWN_REDS: Digest = Digest([0xff; 32]);
-/// The position of a leaf that every recovery keeps.
+/// A position for `settle_former_red` that every recovery keeps. So the RED stays settled for ever.
 const FOR_ALL_HISTORIES: u64 = 0;
-/// The position of a leaf that no recovery keeps.
+/// A position for `settle_former_red` that no recovery keeps. So the RED is settled until the next recovery.
 const FOR_THIS_HISTORY: u64 = u64::MAX;
 
 impl<S: Store> SentinelContext<S> {
-    /// Takes the REDs that the actuator remembers. Returns `false` if the journal must be read first.
+    /// Inherits the former REDs that the actuator remembers. Returns `false` if the journal must be read first.
     pub(crate) async fn inherit_reds(self: &Arc<Self>, reds: &[Vec<u8>]) -> Result<bool, Stopping> {
         let mut predecessors = Vec::new();
         for bytes in reds {
@@ -49,6 +52,8 @@ impl<S: Store> SentinelContext<S> {
                     .push(Head { number: OutboxEpoch(head.number.0 - 1), root: entry.previous_outbox_root_digest });
             }
         }
+        // A predecessor that is still not settled is a gap: neither the journal nor the actuator has that RED.
+        // Its scope is unknown, so it is inherited as a RED on everything.
         for head in predecessors {
             if !self.inherit(head, None, &[Memory::Journal]).await? {
                 return Ok(false);
@@ -57,7 +62,8 @@ impl<S: Store> SentinelContext<S> {
         Ok(true)
     }
 
-    /// Takes the beat that a verifier remembers. Returns `false` if journal and actuator must answer first.
+    /// If the beat that a verifier remembers is from a former sentinel, inherits the RED that the beat names. Returns
+    /// `false` if journal and actuator must answer first.
     pub(super) async fn inherit_beat(self: &Arc<Self>, beat: &[u8]) -> Result<bool, Stopping> {
         let envelope = self.of_former_sentinel(beat).await?;
         let beat = envelope.and_then(|it| it.open::<SentinelBeatV1>().ok());
@@ -74,7 +80,8 @@ impl<S: Store> SentinelContext<S> {
         driver::durable(self, world::blocking(move || store::settle_former_red(&store, &root, position)).await)
     }
 
-    /// Decodes an envelope that names a replaced sentinel of this organism as its signer.
+    /// Decodes an envelope. Returns `None` unless it names a replaced sentinel of this organism as its signer. The
+    /// caller must still check the signature.
     async fn of_former_sentinel(&self, bytes: &[u8]) -> Result<Option<Envelope>, Stopping> {
         let envelope = Envelope::from_canonical(bytes).ok();
         let Some(envelope) = envelope.filter(|it| it.key != self.key.public_key()) else {
@@ -84,7 +91,8 @@ impl<S: Store> SentinelContext<S> {
         Ok((is_former && envelope.scope.organism_id == self.organism).then_some(envelope))
     }
 
-    /// Raises a RED again unless it is settled. Returns `false` if one of `awaited` must answer first.
+    /// Raises a former RED again unless it is settled. `entry` is `None` if the RED's content is unknown. Returns
+    /// `false` if a party in `awaited` must answer first.
     async fn inherit(
         self: &Arc<Self>,
         red: Head,
@@ -92,7 +100,8 @@ impl<S: Store> SentinelContext<S> {
         awaited: &[Memory],
     ) -> Result<bool, Stopping> {
         let _current = self.current_order.lock().await;
-        // Read this before the store. Otherwise an earlier step could settle the RED in between.
+        // Read the missing answers before asking the store. In the other order, an earlier step could settle the
+        // RED and finish between the two reads, and the RED would be raised needlessly.
         let missing = self.state.lock().await?.outbox.missing_answers();
         if !self.must_inherit(red.root).await? || (entry.is_none() && !self.must_inherit(UNKNOWN_REDS).await?) {
             return Ok(true);
@@ -109,9 +118,10 @@ impl<S: Store> SentinelContext<S> {
         Ok(true)
     }
 
+    /// Whether this sentinel inherits former REDs at all, and the RED with this root is not settled yet.
     async fn must_inherit(&self, root: Digest) -> Result<bool, Stopping> {
         let store = self.store.clone();
-        let is_open = world::blocking(move || store::must_inherit(&store, &root)).await;
-        is_open.map_err(|error| driver::fatal(&self.alarm, &error))
+        let is_unsettled = world::blocking(move || store::must_inherit(&store, &root)).await;
+        is_unsettled.map_err(|error| driver::fatal(&self.alarm, &error))
     }
 }

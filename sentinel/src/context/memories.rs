@@ -1,5 +1,6 @@
-//! Compares the outbox with the heads that verifiers and the counter remember. A *head* is number
-//! and hash of the last RED. A *beat* is the sentinel's signed sign of life, and names the head.
+//! Compares the outbox with the heads that verifiers and the counter remember. A *head* is the number
+//! and hash of the last RED. A *beat* is the sentinel's signed sign of life, and names the head. The *counter* is
+//! a file with a copy of the head, on other storage.
 //!
 //! ```text
 //!   verifier ─▶ its last beat of this sentinel ─▶ compare ─▶ current beat, for the verifier to keep
@@ -50,14 +51,15 @@ impl<S: Store> SentinelContext<S> {
         }
     }
 
-    /// A beat that names the current head. Verifiers compare only the head, so one signature serves until it changes.
+    /// Returns a signed beat that names the current head. Verifiers compare only the head, so the same beat is
+    /// reused until the head or the organism epoch changes.
     async fn beat_for_verifiers(&self) -> Result<Envelope, RequestError> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let scope = state.trust.scope();
         let head = state.outbox.head();
-        if let Some((named, beat)) = &state.verifiers_beat
-            && *named == head
+        if let Some((cached_head, beat)) = &state.verifiers_beat
+            && *cached_head == head
             && beat.scope == scope
         {
             return Ok(beat.clone());
@@ -69,7 +71,8 @@ impl<S: Store> SentinelContext<S> {
         Ok(beat)
     }
 
-    /// The next signed beat. The state is free for a RED while a token signs.
+    /// Returns the next signed beat. The lock is released before signing, so that a slow hardware token does not
+    /// delay a RED.
     pub(crate) async fn beat(&self) -> Result<Result<Envelope, CannotSign>, Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -79,8 +82,8 @@ impl<S: Store> SentinelContext<S> {
         Ok(Envelope::try_seal(scope, &self.key, &beat))
     }
 
-    /// The head in a beat of this sentinel. A beat of an earlier sentinel says nothing about this
-    /// outbox.
+    /// Returns the head in a beat of this sentinel. Returns the empty head if the verifier has no beat, or if
+    /// another key has signed the beat: the beat of an earlier sentinel says nothing about this outbox.
     fn head_in_beat(&self, beat: &[u8]) -> Result<Head, RequestError> {
         if beat.is_empty() {
             return Ok(Head::ZERO);
@@ -102,14 +105,14 @@ impl<S: Store> SentinelContext<S> {
         Ok(guard.outbox.head_to_count())
     }
 
-    /// Records that the counter cannot be read.
+    /// Tells the outbox that the counter cannot be read, so that the outbox stops everything.
     pub(crate) async fn handle_counter_unreadable(self: &Arc<Self>) -> Result<(), Stopping> {
         let update = self.update(|state, now, out| state.outbox.handle_counter_unreadable(now, out));
         update.await
     }
 }
 
-/// Why the outbox allows no GREEN, for people. `None` if it does.
+/// Why the outbox allows no GREEN, for people. `None` if the outbox allows a GREEN.
 pub(super) fn unsound_reason(outbox: &Outbox) -> Option<String> {
     match outbox.health() {
         Health::Sound => None,

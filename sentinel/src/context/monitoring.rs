@@ -1,5 +1,6 @@
 //! Alarms, signals and test pulses: stops that no intent and no officer has asked for. A *trip* is
-//! the demand for such a stop, with its cause.
+//! the demand for such a stop, with its cause. An *alarm* is a report of two journal heads that contradict
+//! each other. A RED *stands* until a reset names its *ground*, the journal's number for the stop.
 //!
 //! ```text
 //!   alarm (verifier, node) ─▶┐
@@ -53,15 +54,15 @@ impl From<Stopping> for RequestError {
     }
 }
 
-/// Whether the event freezes a reset.
+/// Whether the event stores (freezes) an intent that asks for a reset.
 pub(super) fn is_reset(event: &Event) -> bool {
     matches!(event, Event::Frozen(_, _, intent, _) if matches!(intent.payload, ActionPayload::ResetFrozen(_)))
 }
 
 impl SentinelState {
-    /// Findings about missing readings: one for each stale signal whose scope covers the intent.
-    /// For a reset also one for each signal that triggered a RED on the named grounds, and that was
-    /// not read since the start.
+    /// Returns the findings that prevent a verdict because readings are missing. There is a finding for each stale
+    /// signal whose scope covers the intent. If the intent is a reset, there is also a finding for each signal that
+    /// has triggered one of the REDs to be reset, and has had no reading since the sentinel started.
     pub(super) fn missing_readings(&self, intent: &SovereignActionIntentV1, now: u64) -> Vec<Finding> {
         let mut findings = self.signals.stale_over(intent, now);
         let ActionPayload::ResetFrozen(reset) = &intent.payload else {
@@ -131,13 +132,13 @@ impl<S: Store> SentinelContext<S> {
         Ok(state.causes.last(&alarms::cause(alarm.record())?))
     }
 
-    /// Takes the readings of an enrolled subject. Raises REDs for signals out of bounds, and stores
-    /// them before it answers.
+    /// Handles the readings of an enrolled subject. `agent_readings` are those of the demotion signal. Raises and
+    /// stores REDs for the signals that are out of bounds, and returns the number of the RED for each trip.
     pub(crate) async fn report(
         self: &Arc<Self>,
         reporter: &str,
         readings: &[Reading],
-        of_agents: &[AgentReading],
+        agent_readings: &[AgentReading],
     ) -> Result<Vec<OutboxEpoch>, RequestError> {
         let not_enrolled = || {
             let why = format!("{reporter} is not an enrolled subject");
@@ -150,7 +151,7 @@ impl<S: Store> SentinelContext<S> {
             return Err(not_enrolled());
         }
         let mut demotions = Vec::new();
-        for reading in of_agents {
+        for reading in agent_readings {
             let trip = reading.trip(&subject, &state.signals, state.trust.in_force(), &self.officers());
             demotions.extend(trip.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
         }
@@ -164,7 +165,7 @@ impl<S: Store> SentinelContext<S> {
         Ok(reds)
     }
 
-    /// Takes a reading of the sentinel itself. Ignores it if no such signal is configured.
+    /// Handles a value that the sentinel has measured itself. Ignores it if no such signal is configured.
     pub(crate) async fn handle_own_reading(self: &Arc<Self>, name: Name, value: i64) -> Result<(), Stopping> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -192,7 +193,7 @@ impl<S: Store> SentinelContext<S> {
         self: &Arc<Self>,
         state: &mut SentinelState,
         trip: Trip,
-        by: Cause,
+        metric_cause: Cause,
     ) -> Result<OutboxEpoch, Stopping> {
         let standing = state.causes.standing(&trip, state.outbox.outbox_status());
         let Trip { cause, reporter, call } = trip;
@@ -205,7 +206,7 @@ impl<S: Store> SentinelContext<S> {
                 tracing::warn!(reason = %call.reason, %red, "a standing RED already covers this");
                 red
             }
-            None => driver::raise(self, state, call, by).await?,
+            None => driver::raise(self, state, call, metric_cause).await?,
         };
         let causes = state.causes.raised(cause, reporter, red).clone();
         let store = self.store.clone();
@@ -225,8 +226,8 @@ impl<S: Store> SentinelContext<S> {
         Ok(signals.own().filter_map(node).collect())
     }
 
-    /// Takes the size of the journal at a majority of the nodes. Trips if proven leaves are missing
-    /// there.
+    /// Compares `size`, the length of the journal at a majority of the nodes, with the leaves that were proven
+    /// to this sentinel. If the nodes have lost leaves, the signal for lost leaves trips.
     pub(crate) async fn check_journal_size(self: &Arc<Self>, size: u64) -> Result<(), Stopping> {
         let proven = {
             let guard = self.state.lock().await?;
@@ -246,21 +247,23 @@ impl<S: Store> SentinelContext<S> {
         let scope = state.trust.scope();
         let age = state.pulses.age(now);
         drop(guard);
+        // Until the first pulse has arrived, the metric shows the age of the process.
         self.metrics.proven(age.unwrap_or(now));
         Ok((pulse.and_then(|it| Envelope::try_seal(scope, &self.key, &it).ok()), age))
     }
 
-    /// Takes the proof that a test pulse reached the journal. Also compares state time with this
+    /// Handles the proof that a test pulse reached the journal. Also compares state time with this
     /// machine's clock.
     pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
-        let Event::StopPathProven(_, known_at, pulse, _) = event.event() else {
+        let Event::StopPathProven(_, arrival_state_time, pulse, _) = event.event() else {
             return Ok(());
         };
         let (sent_at, now) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
-            state.state_time = state.state_time.max(*known_at);
-            // The first pulse of a replaced sentinel names the same state time as the first one of its successor.
+            state.state_time = state.state_time.max(*arrival_state_time);
+            // Ignore the pulses of a replaced sentinel. Its first pulse names the same state time as the first
+            // pulse of its successor, so the two could be confused.
             if pulse.key != self.key.public_key() {
                 return Ok(());
             }
@@ -271,7 +274,7 @@ impl<S: Store> SentinelContext<S> {
         };
         let read_clock = world::now_unix_ms();
         let sent_clock = read_clock.saturating_sub(now.saturating_sub(sent_at));
-        let skew = clock_skew(*known_at, sent_clock, read_clock);
+        let skew = clock_skew(*arrival_state_time, sent_clock, read_clock);
         self.handle_own_reading(signals::clock_skew_name(), skew).await
     }
 }

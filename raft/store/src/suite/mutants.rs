@@ -1,5 +1,5 @@
-//! Engines that each break one promise, as real stores have done. The suite must catch each of
-//! them.
+//! Tests the test suite of the parent module. A *mutant* is a simulated engine that breaks one promise
+//! of `Engine` on purpose, as real stores have done. The suite must catch each mutant.
 
 use std::sync::{Arc, Mutex};
 
@@ -14,7 +14,7 @@ enum Flaw {
     AnswersBeforeSync,
     /// Writes a batch before an earlier one.
     Reorders,
-    /// Writes a batch as two.
+    /// Splits a batch into two, so a power loss can keep only the first half.
     HalvesBatches,
     /// Has a log per family, so a sync covers only its own batch.
     SyncsAlone,
@@ -24,7 +24,7 @@ enum Flaw {
     GoesOnAfterFailedWrite,
     /// Reports success on a full disk.
     SwallowsFull,
-    /// Also deletes the end of a range.
+    /// When it deletes a range, it also deletes the key at the range's exclusive end.
     DeletesRangeEnd,
     /// Drops the damaged end of its log and continues.
     OpensDamaged,
@@ -34,6 +34,7 @@ enum Flaw {
 struct Mutant {
     flaw: Flaw,
     inner: SimEngine,
+    /// Batches that the flaws `Reorders` and `SyncsAlone` have acknowledged, but not written yet.
     delayed: Arc<Mutex<Vec<WriteBatch>>>,
 }
 
@@ -60,6 +61,7 @@ impl Rig for MutantRig {
 }
 
 impl Mutant {
+    /// Writes to the disk directly. A fault then does not stop the inner engine. The same is true of `sync` below.
     fn append_batch(&self, batch: WriteBatch) -> Result<(), StorageFault> {
         self.inner.disk().append_batch(self.inner.boot(), batch)
     }
@@ -68,6 +70,7 @@ impl Mutant {
         self.inner.disk().sync(self.inner.boot()).await
     }
 
+    /// Writes the delayed batches. Every read calls this first, so that reads do not reveal the delay.
     fn append_delayed(&self) {
         for batch in self.delayed.lock().expect("no panic").drain(..) {
             // The next write notices the fault.

@@ -1,4 +1,9 @@
 //! The hash chain of the outbox, and its check against a head that another party remembers.
+//!
+//! Each *entry* is one signed RED with a consecutive number. Its *root* is a hash over the entry and the
+//! previous root, and has nothing to do with the root key. A *head* is the number and root of an entry.
+//! The *base* is the head before the first entry that is read, and an *anchor* is a remembered head that the
+//! chain must contain.
 
 use std::fmt;
 
@@ -83,7 +88,7 @@ pub enum ChainFault {
         /// The remembered head.
         anchor: Head,
     },
-    /// The chain has another root than a remembered head.
+    /// At the number of a remembered head, the chain has a different root.
     #[error("the chain has another root at {anchor}")]
     Forked {
         /// The remembered head.
@@ -95,6 +100,7 @@ pub enum ChainFault {
 #[derive(Debug)]
 pub(super) struct ChainReader {
     owner: Owner,
+    /// The head after the last checked entry.
     pub(super) head: Head,
 }
 
@@ -103,7 +109,7 @@ impl ChainReader {
         ChainReader { owner, head: base }
     }
 
-    /// Checks that `envelope` is the next entry.
+    /// Checks that `envelope` is the next entry, with a valid signature, and advances `head` to it.
     pub(super) fn next(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
         let after = self.head.number;
         let signed = envelope.open::<SentinelRedOutboxV1>().map_err(|_| ChainFault::NotSigned { after })?;
@@ -137,8 +143,8 @@ impl ChainReader {
 }
 
 /// Checks that `entries` form the chain after `base`, and that the chain contains `anchor`, which
-/// another party remembers. So no entry was changed, left out, repeated or signed by another
-/// writer.
+/// another party remembers. This proves that no entry was changed, left out, repeated or signed
+/// by another writer. Returns the head after the last entry.
 pub fn verify_chain<'a>(
     owner: Owner,
     base: Head,

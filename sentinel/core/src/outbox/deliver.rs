@@ -1,7 +1,9 @@
-//! Creates the effects of the outbox: first the write, then the deliveries.
+//! Creates the effects of the outbox after each input: first the write, then the deliveries to the actuator
+//! and the nodes. A *segment* is a run of consecutive REDs. A *token* is the device that may hold the
+//! sentinel's key, and it can fail to sign.
 //!
 //! The outbox has at most [`KEPT_MAX`](super::KEPT_MAX) entries, which bounds every list here. REDs
-//! are long, so one delivery also contains only a part of them.
+//! can be long, so a single delivery may contain only some of them.
 
 use redlatch_types::limits::RED_SEGMENT_LEN_MAX;
 use redlatch_types::records::OutboxAckV1;
@@ -25,8 +27,8 @@ pub struct Delivery {
 }
 
 impl Outbox {
-    /// Stores all changes, then delivers to every receiver that is due. All effects of the outbox
-    /// come from here, in this order.
+    /// Stores all changes, then delivers to every receiver that is due. Every `Persist` and `Deliver` of the
+    /// outbox comes from here, so the write always comes before the deliveries.
     pub(super) fn write_and_deliver(&mut self, now: u64, out: &mut Vec<Effect>) {
         self.sign_stored(now);
         if let Some(unwritten) = self.unwritten.take() {
@@ -58,7 +60,7 @@ impl Outbox {
         }
     }
 
-    /// Signs the entries that were stored while the token failed.
+    /// Signs the entries that were stored unsigned while the token failed. Stops at the first new failure.
     fn sign_stored(&mut self, now: u64) {
         while let Some((&number, entry)) = self.entries.iter_mut().find(|(_, it)| it.envelope.lacks_signature()) {
             let Some(record) = record_of(&entry.envelope) else {
@@ -114,7 +116,8 @@ impl Outbox {
         }
     }
 
-    /// The signed entries after `number`, as many as fit into one message.
+    /// The entries after `number`, as many as fit into one message. The first entry is included whatever its
+    /// size. The segment ends before an unsigned entry, because it must have no gaps.
     fn segment_after(&self, number: OutboxEpoch) -> Vec<Envelope> {
         let mut bytes = 0;
         let mut segment = Vec::new();

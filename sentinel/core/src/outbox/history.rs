@@ -1,4 +1,7 @@
-//! Continues the outbox in a new history of the journal, after the nodes have lost leaves.
+//! Continues the outbox in a new history of the journal, after the nodes have lost leaves. The sentinel
+//! calls this when it starts. The root's act of recovery names a *head*: the number and hash of the last RED
+//! that the new journal counts as known. A RED is *in force*, or *standing*, until a reset names its *ground*,
+//! the journal's number for the stop.
 //!
 //! ```text
 //!   REDs up to the head that the root's act names ─▶ closed ─ still in force? ─▶ signed again, as the next REDs
@@ -6,11 +9,11 @@
 //! ```
 //!
 //! The lost leaves may have held latches, and the new journal ignores a RED that the act counts as
-//! known. So every RED in force gets a new number, a new latch and a new ground. A scope that is
-//! latched twice is stopped once. A RED that is forgotten stops nothing.
+//! known. So every RED in force gets a new number, a new latch and a new ground. This is the safe
+//! choice: latching a scope twice does no harm, but a forgotten RED would stop nothing.
 //!
-//! The outbox writes all of this at once, with the history that it has entered. A crash therefore
-//! leaves it in one history or the other, and the next start enters again if it must.
+//! The outbox stores all of this in one write, together with the number of the new history. So after a crash
+//! the outbox is wholly in the old or in the new history. If it is in the old one, the next start tries again.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::in_force::HistoryStartV1;
@@ -35,16 +38,16 @@ pub struct EnteredV1 {
 }
 
 impl Outbox {
-    /// The history of the journal that this outbox has entered.
+    /// The number of the journal's history that this outbox has entered. 0 before the first recovery.
     pub fn history(&self) -> u64 {
         self.state.entered.map_or(0, |it| it.history)
     }
 
     /// Enters a later history. Does nothing if the outbox has entered it before.
     ///
-    /// An outbox that lacks REDs up to the head in the act is damaged: its disk went back in time.
-    /// So is an outbox that has deleted a RED after this head. The journal would wait for that RED
-    /// for ever.
+    /// The outbox is marked as damaged if it does not fit the head in the act. If it lacks REDs up to that
+    /// head, its disk went back in time. If it has already deleted a RED after that head, the journal would
+    /// wait for that RED for ever.
     pub fn enter_history(&mut self, start: &HistoryStartV1, now: u64, out: &mut Vec<Effect>) {
         let recovery = &start.recovery;
         if recovery.history <= self.history() {
@@ -52,7 +55,8 @@ impl Outbox {
         }
         self.state.entered = Some(EnteredV1 { history: recovery.history, position: start.position() });
         self.plan_write(None);
-        // A sentinel that was named later has begun its chain in this history.
+        // Only the sentinel to whose outbox the recovery refers has a chain to continue. A sentinel
+        // that the root has named later has begun its chain in this history.
         if start.sentinel == self.writer.key.public_key() {
             self.continue_after(Head::named_by(recovery), out);
             self.lanes.make_due(now);
@@ -60,7 +64,8 @@ impl Outbox {
         self.write_and_deliver(now, out);
     }
 
-    /// Whether a proven leaf is older than the REDs of this history.
+    /// Whether the leaf at `position` is from before the present history. Such a leaf says nothing about the
+    /// present REDs.
     pub(super) fn is_before_history(&self, position: u64) -> bool {
         let is_before = self.state.entered.is_some_and(|it| position < it.position);
         is_before && !Bug::EarlierLeavesCount.planted()
@@ -71,8 +76,8 @@ impl Outbox {
         let closed = self.closed_head(known, out);
         let standing = std::mem::take(&mut self.state.standing);
         let is_closed = |it: &StandingV1| {
-            // The RED without a number replaces REDs for which there was no room. Only the root ends
-            // it.
+            // The RED with number 0 replaces the REDs for which there was no room. It stays as it is, because
+            // only the root can end it.
             it.number != OutboxEpoch(0) && it.number <= closed.number
         };
         let (closed_reds, later_reds): (Vec<_>, Vec<_>) = standing.into_iter().partition(is_closed);
@@ -90,10 +95,11 @@ impl Outbox {
         }
     }
 
-    /// The head up to which all entries count as closed.
+    /// Returns the head up to which all entries count as closed. That is `known`, the head in the act, if the
+    /// stored chain contains it. Otherwise this marks the outbox as damaged, and all entries count as closed.
     fn closed_head(&mut self, known: Head, out: &mut Vec<Effect>) -> Head {
-        let has_later_entries = known.number >= self.state.base.number;
-        if has_later_entries && self.root_at(known.number) == Some(known.root) {
+        let keeps_all_later_entries = known.number >= self.state.base.number;
+        if keeps_all_later_entries && self.root_at(known.number) == Some(known.root) {
             return known;
         }
         let is_rolled_back = known.number > self.state.head.number;
@@ -114,20 +120,21 @@ impl Outbox {
         }
     }
 
-    /// The request that repeats a RED in force. If its stop is complete, its verbs are carried out,
-    /// and only its scope must stay stopped.
+    /// The request that repeats a RED in force. If the RED's stop is complete, the request has no verbs:
+    /// they were carried out already, and only the scope must stay stopped.
     fn repeated(&self, red: &StandingV1) -> RedRequest {
         let entry = self.entries.get(&red.number);
         let entry = entry.filter(|it| is_open(it.progress));
         let record = entry.and_then(|it| record_of(&it.envelope));
+        // `record` and `verdict` are `None` if the stop is complete.
         let verdict = if record.is_some() { self.verdicts.get(&red.number) } else { None };
         let scope = match (&red.scope, &red.proposer) {
             // The intent has ended with its stop, and the journal would stop everything for an
-            // intent that it does not know. Its proposer is still stopped.
+            // intent that it does not know. The RED also stops the intent's proposer, so repeat only that part.
             (RedScope::Intent(_), Some(proposer)) if verdict.is_none() => RedScope::Subject(proposer.clone()),
             (scope, _) => scope.clone(),
         };
-        let of_scope = match scope {
+        let intent_in_scope = match scope {
             RedScope::Intent(intent) => Some(intent),
             RedScope::Mission(..)
             | RedScope::Subject(..)
@@ -145,7 +152,7 @@ impl Outbox {
                 verbs.filter_map(|verb| NegativeVerb::from_number(*verb)).collect()
             }),
             rollback_plan: verdict.and_then(|it| it.rollback_candidate_plan_digest_optional),
-            source: record.map_or(of_scope, |it| it.source_intent_digest_optional),
+            source: record.map_or(intent_in_scope, |it| it.source_intent_digest_optional),
             proposer: red.proposer.clone(),
             reason: Text::lossy(&format!("repeats RED {number} in a new history of the journal: {reason}")),
             issued_at: verdict.map_or(0, |it| it.issued_at),

@@ -1,4 +1,5 @@
-//! Decides when each receiver gets its next delivery. Each receiver has a *lane*.
+//! Decides when the outbox sends its next delivery to each receiver: the actuator or a node. Each receiver
+//! has a *lane*, which is its own retry timer with growing pauses. All times are in milliseconds.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +7,10 @@ use redlatch_types::{NodeId, OutboxEpoch};
 
 /// First pause before a delivery is repeated, in milliseconds.
 pub const RETRY_FIRST_MS: u64 = 50;
-/// Longest pause. The pause doubles up to this value, and starts again after progress.
+/// Longest pause. The pause doubles up to this value, and returns to `RETRY_FIRST_MS` after progress.
 pub const RETRY_MAX_MS: u64 = 5_000;
 
-/// A receiver of deliveries. The actuator comes first.
+/// A receiver of deliveries. The actuator sorts first, so it gets its delivery before the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Receiver {
     /// The actuator. The sentinel calls it directly.

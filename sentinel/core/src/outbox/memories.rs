@@ -1,5 +1,5 @@
-//! The parties that remember the last RED of this outbox. They tell the sentinel if its disk went
-//! back in time.
+//! The *memories*: the parties that remember the last RED of this outbox. After each start the sentinel
+//! compares its outbox with their answers, and so notices if its disk went back in time.
 //!
 //! ```text
 //!   journal, actuator ──────────────┐
@@ -8,7 +8,8 @@
 //! ```
 //!
 //! The *counter* is a file on other storage. It holds a copy of the outbox's head: number and hash
-//! of the last RED. It must be current before a GREEN is stated. A RED never waits for it.
+//! of the last RED. The counter must be current before the sentinel gives a GREEN. A RED never waits for
+//! the counter.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,13 +22,15 @@ use super::request::{counter_unreadable_request, inherited_request};
 use super::{Effect, Outbox};
 use crate::planted::Bug;
 
-/// How many verifiers may be missing. With two missing no positive decision is possible anyway.
+/// Most verifiers whose answer may be missing when the sentinel gives a GREEN. If two verifiers are offline,
+/// no positive decision is possible anyway.
 pub const VERIFIERS_OFFLINE_MAX: usize = 1;
 
 /// A party that remembers a head of this outbox.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Memory {
-    /// The journal: the highest watermark among the answers of a majority of nodes.
+    /// The journal. It remembers its *watermark*, the last RED that it has latched in order, as confirmed by a
+    /// majority of the nodes.
     Journal,
     /// The actuator.
     Actuator,
@@ -83,10 +86,11 @@ impl Outbox {
         (is_behind && self.state.damage.is_none()).then_some(head)
     }
 
-    /// The counter could not be read since the start. It may be ahead of this outbox, so everything
-    /// is stopped.
+    /// Stops everything if the counter has not been read since the start, because the counter may be ahead
+    /// of this outbox. The caller calls this whenever reading the counter fails.
     pub fn handle_counter_unreadable(&mut self, now: u64, out: &mut Vec<Effect>) {
-        // A damaged outbox continues the chain that others remember, once they have answered.
+        // A damaged outbox raises no RED here. It waits for the other parties' answers, so that its RED on
+        // everything can continue the chain that they remember.
         let is_undamaged = self.state.damage.is_none();
         if self.counter_head.is_none() && is_undamaged && !self.has_red_on_everything() {
             self.raise_red_on_everything(&counter_unreadable_request(), now);

@@ -1,8 +1,9 @@
 //! The outbox: the sentinel's signed REDs, in a hash chain without gaps. It never loses a RED, and
 //! sends each one until its stop is complete.
 //!
-//! The journal *latches* a RED: it records the RED, and freezes its scope. Later a *terminal* event
-//! records that the actuator has completed the stop.
+//! The journal *latches* a RED: it records the RED, and freezes its scope. Later a *terminal* event records that the
+//! actuator has completed the stop. An *entry* is one RED of the chain, and is *open* until its stop is complete.
+//! Its *root* is the chain's hash after it. The *base* is the last entry that was closed and deleted.
 //!
 //! ```text
 //!   RED requests ─merge─▶ chain ─▶ Persist ─▶ Deliver(actuator) ─▶ Deliver(node 1) …
@@ -14,11 +15,11 @@
 //! - **Never lost.** A RED is signed and stored in one step. It is then delivered to all receivers,
 //!   with growing pauses, until a latch and a terminal event are proven. Every delivery begins with
 //!   the first entry that is not acknowledged, and has no gaps.
-//! - **Stored without a token.** If the key's token fails, the RED is chained and stored without its
-//!   signature. It is in force for the judge at once, and is delivered when the token has signed it.
+//! - **Stored without a token.** If the hardware token with the key fails, the RED is chained and stored without its
+//!   signature. It withholds intents at once, and is delivered when the token has signed it.
 //! - **Bounded.** Equal requests are merged before they are chained. The last slot for open entries
 //!   is reserved for a RED of scope *everything*. When the other slots are full, further requests
-//!   join this RED. None is dropped.
+//!   join this RED. No request is dropped.
 //! - **Not rolled back.** Other parties remember a *head*, the number and hash of the last RED that
 //!   they know ([`Memory`]). The outbox is compared with these heads. If their chain is longer or
 //!   different, the outbox is damaged for good. It then allows no GREEN, and chains a RED of scope
@@ -94,7 +95,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// An actuator remembers fewer REDs than it had stored before.
+/// Evidence that the actuator has lost REDs: it remembers fewer than it had acknowledged before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Forgotten {
     /// The last RED that it had acknowledged.
@@ -118,7 +119,7 @@ impl fmt::Display for Forgotten {
 pub enum Effect {
     /// Write and sync.
     Persist(Box<Write>),
-    /// Send. The answer comes back as an input, or never.
+    /// Send this delivery. If the actuator answers, the caller passes the answer to `handle_answer`.
     Deliver(Delivery),
     /// Tell the operator that the outbox is damaged.
     Alarm(Damage),
@@ -143,14 +144,15 @@ pub struct Outbox {
     writer: Writer,
     state: OutboxStateV1,
     entries: BTreeMap<OutboxEpoch, StoredEntryV1>,
+    /// The decoded content of each entry: scope, verbs and reason.
     verdicts: BTreeMap<OutboxEpoch, RedVerdictV1>,
     /// The parties that have said since the start what they remember.
     answered_by: BTreeSet<Memory>,
-    /// The head in the counter file.
+    /// The head in the counter file, which is a copy on other storage. `None` until that file was read.
     counter_head: Option<Head>,
     /// The highest number that the actuator has acknowledged.
     acknowledged: OutboxEpoch,
-    /// The first time that the actuator named a lower number.
+    /// The first answer in which the actuator named a lower number than it had acknowledged.
     forgotten: Option<Forgotten>,
     lanes: Lanes,
     /// Changes since the last write.
@@ -172,9 +174,9 @@ impl Outbox {
         Outbox::created(writer, None, None, out)
     }
 
-    /// A new outbox, because the records of the old one are missing or unreadable. `generation` is
-    /// that of the store, if it can be read. This outbox is damaged. It states a RED of scope
-    /// *everything* as soon as it learns any remembered head.
+    /// Creates a damaged outbox in place of one whose records are missing or unreadable. It raises a RED of
+    /// scope *everything* as soon as any party says which head it remembers. `generation` is the writer generation in
+    /// the store, if that can be read.
     pub fn after_loss(writer: Writer, generation: Option<u64>, out: &mut Vec<Effect>) -> Outbox {
         let outbox = Outbox::created(writer, Some(Damage::Lost), generation, out);
         out.push(Effect::Alarm(Damage::Lost));
@@ -198,17 +200,20 @@ impl Outbox {
         };
         let mut outbox = Outbox::from_records(writer, state, BTreeMap::new(), stored_generation);
         outbox.plan_write(None).keep = Keep::Nothing;
+        // A new outbox has nothing to deliver, so the time does not matter.
         outbox.write_and_deliver(0, out);
         outbox
     }
 
-    /// Opens the stored outbox under a new writer generation.
+    /// Opens the stored outbox, and raises its *writer generation*. That number counts the processes that have opened
+    /// the outbox, and every write checks it. So an earlier process that still runs cannot write any more.
     ///
     /// # Errors
     /// [`Corrupt`] if the records are missing or unreadable, or do not form a complete chain.
     pub fn open(writer: Writer, found: &Found, now: u64, out: &mut Vec<Effect>) -> Result<Outbox, Corrupt> {
         let owner = Owner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
-        let (mut state, entries) = stored::read(owner, found, writer.key.is_external())?;
+        let may_be_unsigned = writer.key.is_external();
+        let (mut state, entries) = stored::read(owner, found, may_be_unsigned)?;
         let stored_generation = state.generation;
         state.generation = stored_generation.saturating_add(1);
         let mut outbox = Outbox::from_records(writer, state, entries, Some(stored_generation));
@@ -266,9 +271,9 @@ impl Outbox {
         self.forgotten
     }
 
-    /// Takes an answer of the actuator. `stored` is the value of [`Outbox::stored`] when the
-    /// request was sent. Answers can overtake each other, so later acknowledgements do not count
-    /// against this answer.
+    /// Handles an answer of the actuator, which names the head `known`. `stored` is the value of [`Outbox::stored`]
+    /// when the request was sent. If `known` is lower, the actuator has forgotten REDs. The present value would not do
+    /// for this test, because answers can overtake each other.
     pub fn handle_answer(&mut self, stored: OutboxEpoch, known: Head, now: u64, out: &mut Vec<Effect>) {
         let remembered = known.number;
         if remembered < stored {
@@ -311,7 +316,7 @@ impl Outbox {
         self.write_and_deliver(now, out);
     }
 
-    /// Takes the nodes and verifiers of a new roster.
+    /// Switches to the nodes and verifiers of a new roster.
     pub fn handle_roster(
         &mut self,
         nodes: &[NodeId],
@@ -356,7 +361,7 @@ impl Outbox {
         self.write_and_deliver(now, out);
     }
 
-    /// Advances entries by a proven event: a latch, a terminal event, an acknowledgement or a
+    /// Updates the entries with a proven event: a latch, a terminal event, an acknowledgement or a
     /// reset. Ignores other events, and leaves that are older than the present history.
     pub fn handle_event(&mut self, event: &ProvenEvent, now: u64, out: &mut Vec<Effect>) {
         if !self.is_before_history(event.index()) {
@@ -366,9 +371,11 @@ impl Outbox {
     }
 
     fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<Effect>) {
-        let own = self.writer.key.public_key();
+        let own_key = self.writer.key.public_key();
         match event {
-            Event::RedLatched(it, _, ground, red) if red.key == own => self.latched(it, ground.number, now, out),
+            Event::RedLatched(receipt, _, ground, red) if red.key == own_key => {
+                self.latched(receipt, ground.number, now, out);
+            }
             Event::SafetyTerminal(latch, _) => self.advance(Progress::Latched(*latch), Progress::Terminal(*latch), now),
             Event::OutboxAcknowledged(latch, _) => self.close(*latch, now),
             Event::GroundsReset(grounds) => self.reset(grounds),
@@ -426,7 +433,8 @@ impl Outbox {
         }
     }
 
-    /// The entry for `red`: an open one that already asks for as much, or a new one.
+    /// Returns the number of the entry for `red`: an open entry that already asks for as much, or a new entry. If the
+    /// outbox has no room, this is the RED on everything in the reserved slot.
     fn entry_for(&mut self, red: RedRequest) -> OutboxEpoch {
         if let Some(number) = self.open_entry(|verdict, source| asks_for(verdict, source, &red)) {
             return number;
@@ -490,7 +498,8 @@ impl Outbox {
         number
     }
 
-    /// Whether this chain contains `known`. If it contradicts `known`, the outbox is damaged.
+    /// Returns whether this chain contains the head `known`. If the chain contradicts `known`, marks the outbox as
+    /// damaged. If `known` is later than the chain's end, also chains a RED on everything after `known`.
     fn compare(&mut self, known: Head, now: u64, out: &mut Vec<Effect>) -> bool {
         if known.number > self.state.head.number {
             self.damage(Damage::RolledBack(known), out);
@@ -504,7 +513,7 @@ impl Outbox {
                 false
             }
             Some(_) => true,
-            // The entry was closed long ago, so this old head proves nothing.
+            // The entry was closed and deleted, so this old head cannot be checked. That is no damage.
             None => false,
         }
     }
@@ -548,12 +557,13 @@ impl Outbox {
         }
     }
 
-    /// Records the latch of a RED. A latch of an unknown or contradicting RED is damage.
+    /// Records the latch of a RED. If the RED is unknown or contradicts the chain, marks the outbox as damaged.
     fn latched(&mut self, receipt: &RedLatchReceiptV1, ground: GroundNumber, now: u64, out: &mut Vec<Effect>) {
         let known = Head { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
         let is_own_entry = self.root_at(known.number) == Some(known.root);
         if known.number == OutboxEpoch(0) {
-            // The journal could not read this entry, so this writer did not sign it.
+            // Number 0 means that the journal could not read the RED. This outbox creates only readable REDs, so
+            // another writer has used its key.
             self.damage(Damage::Forked(known), out);
         }
         // Called for its effect: a contradiction marks the outbox as damaged.
@@ -575,7 +585,7 @@ impl Outbox {
         }
     }
 
-    /// Moves the entry whose progress is `from` to `to`. Does nothing if there is none.
+    /// Finds the entry whose progress is `from`, and sets its progress to `to`. Does nothing without such an entry.
     fn advance(&mut self, from: Progress, to: Progress, now: u64) {
         let found = self.entries.iter_mut().find(|(_, e)| e.progress == from);
         if let Some((number, entry)) = found {
@@ -598,7 +608,7 @@ impl Outbox {
         self.prune();
     }
 
-    /// Deletes closed entries from the front. `base` keeps their last head.
+    /// Deletes closed entries from the front. `base` becomes the head of the last deleted entry.
     fn prune(&mut self) {
         while let Some((number, entry)) = self.entries.first_key_value() {
             if entry.progress != Progress::Closed {
@@ -616,7 +626,7 @@ impl Outbox {
         }
     }
 
-    /// Plans a write of the state record, and of this entry. Returns all planned changes.
+    /// Plans a write of the state record, and of `entry` if it is given. Returns all planned changes.
     fn plan_write(&mut self, entry: Option<OutboxEpoch>) -> &mut Unwritten {
         let generation = self.state.generation;
         let unwritten = self.unwritten.get_or_insert_with(|| Unwritten {

@@ -19,8 +19,8 @@ use super::{Health, Outbox, StandingV1};
 
 /// Most REDs in force that are judged one by one. With more of them, everything counts as stopped.
 pub const STANDING_MAX: usize = 256;
-/// Most REDs in force that are remembered. The next one becomes a RED of scope everything without a
-/// ground. No reset ends it. The root must then replace the sentinel.
+/// Most REDs in force that are remembered. One more is remembered as a RED of scope everything without a
+/// ground, so no reset can end it. The root must then replace the sentinel.
 pub const STANDING_KEPT_MAX: usize = 2 * STANDING_MAX;
 
 /// The part of the outbox that the judge needs.
@@ -33,7 +33,8 @@ pub struct OutboxStatus<'a> {
 }
 
 impl<'a> OutboxStatus<'a> {
-    /// Whether a RED covers `intent`. REDs on the grounds in `named` are left out.
+    /// Whether a standing RED covers `intent`. If the intent is a reset, `named` has the grounds that it would
+    /// end, and the REDs on those grounds are ignored. Also returns `true` if too many other REDs stand.
     pub fn covers(&self, intent: &SovereignActionIntentV1, named: &[GroundNumber]) -> bool {
         let not_named = || self.standing.iter().filter(|it| !is_on(it, named));
         not_named().any(|it| covers(&it.scope, intent)) || not_named().count() > STANDING_MAX
@@ -45,8 +46,8 @@ impl<'a> OutboxStatus<'a> {
         are_too_many || self.standing.iter().any(|it| stops(&it.scope, asked))
     }
 
-    /// The RED that an intent of this subject triggered and that stops everything that a RED on
-    /// `asked` would stop.
+    /// Finds a standing RED that was triggered by an intent of `subject`, and that stops at least the scope
+    /// `asked`. Returns its number.
     pub fn red_triggered_by(&self, subject: &SubjectId, asked: &RedScope) -> Option<OutboxEpoch> {
         let mut standing = self.standing.iter();
         let found = standing.find(|it| {
@@ -58,7 +59,7 @@ impl<'a> OutboxStatus<'a> {
         found.map(|it| it.number)
     }
 
-    /// The REDs on these grounds.
+    /// The standing REDs whose ground is in `named`.
     pub fn on(&self, named: &'a [GroundNumber]) -> impl Iterator<Item = &'a StandingV1> {
         self.standing.iter().filter(|it| is_on(it, named))
     }
@@ -100,7 +101,7 @@ impl Outbox {
         }
     }
 
-    /// Whether a RED of scope everything is in force. Its entry may be closed long ago.
+    /// Whether a RED of scope everything is in force. Its entry may have been closed and deleted long ago.
     pub(super) fn has_red_on_everything(&self) -> bool {
         let everything = |it: &StandingV1| it.scope == RedScope::Everything;
         self.state.standing.iter().any(everything)

@@ -1,7 +1,10 @@
 //! The outbox on disk: one state record, and one record per entry.
 //!
-//! All records of a change are written in one transaction ([`Write`]). It first compares the writer
-//! generation. So if a second process opens the same folder, the first one stops at its next write.
+//! An *entry* is one RED of the outbox's hash chain, and a *head* is the number and hash of an entry.
+//!
+//! All records of a change are written in one transaction ([`Write`]). The transaction first checks the *writer
+//! generation*, a number that grows whenever a process opens the outbox. So if a second process opens the same
+//! folder, the first process stops at its next write.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +18,7 @@ use super::history::EnteredV1;
 /// The progress of an entry, and of the stop that it asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Progress {
-    /// Signed and stored. The journal has not latched it yet, as far as is proven.
+    /// Signed and stored. The sentinel has no proof yet that the journal has latched it.
     #[n(1)]
     Chained,
     /// The journal has recorded it as the latch with this number. The stop is in progress.
@@ -65,10 +68,10 @@ pub struct StandingV1 {
     /// The scope that it stops.
     #[n(1)]
     pub scope: RedScope,
-    /// The ground of its proven latch. A reset must name this ground.
+    /// The journal's number for this stop, which a reset must name. `None` until the latch is proven.
     #[n(2)]
     pub ground: Option<GroundNumber>,
-    /// Its stop is complete, and the journal holds the acknowledgement.
+    /// Whether its stop is complete, and the journal holds the acknowledgement. The RED is in force even then.
     #[n(3)]
     pub is_over: bool,
     /// The proposer of the intent that triggered it. `None` if no intent did.
@@ -122,7 +125,7 @@ pub struct OutboxStateV1 {
     /// REDs in force.
     #[n(5)]
     pub standing: Vec<StandingV1>,
-    /// The history of the journal that the outbox has entered. `None` for the first one.
+    /// The history of the journal that the outbox has entered. `None` before the first recovery.
     #[n(6)]
     pub entered: Option<EnteredV1>,
 }
@@ -176,7 +179,10 @@ pub enum Corrupt {
     Chain(#[from] ChainFault),
 }
 
-/// Decodes the records and checks the chain from base to head.
+/// Decodes the records and checks the chain from base to head. Returns the state record and the entries.
+///
+/// `may_be_unsigned` is set if the key is in a hardware token. An entry that is not latched yet may then lack
+/// its signature, because the token may have failed.
 pub(super) fn read(
     owner: Owner,
     found: &Found,
@@ -188,6 +194,8 @@ pub(super) fn read(
     let mut entries = BTreeMap::new();
     for bytes in &found.entries {
         let entry = StoredEntryV1::from_canonical(bytes)?;
+        // In a damaged outbox, an entry may continue a head that another party remembers. Any other gap in the
+        // chain is corruption.
         if let Link::Remembered(head) = entry.link
             && state.damage.is_some()
         {

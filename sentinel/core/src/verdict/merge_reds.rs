@@ -2,10 +2,13 @@
 //!
 //! Every stop raises the autonomy epoch, which voids every permission that was issued before, for
 //! all subjects. So a subject must not cause a new stop with each of its intents. Otherwise it
-//! could keep everyone from finishing. A RED about one subject's work (an intent, a mission, the
-//! subject) therefore also freezes the subject, and covers all its intents. A rule may also stop
-//! more: a class of actions, or everything. Such a RED affects other subjects too, and is raised
-//! once.
+//! could keep everyone from finishing. So the judge passes every *call*, a tripwire's demand for a RED,
+//! through this file. A RED is *standing* until it is reset.
+//!
+//! A scope is *personal* if it has only one subject's work: an intent, a mission, or the subject itself. A RED
+//! on an intent or on the subject freezes the subject, and so covers all its further intents. A RED on a mission
+//! does not, so the subject's next call is widened to the subject itself. A rule may also stop more: a class of
+//! actions, or everything. Such a RED affects other subjects too, and is raised once.
 
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::RedScope;
@@ -40,7 +43,8 @@ const fn is_personal(scope: &RedScope) -> bool {
     matches!(scope, RedScope::Intent(_) | RedScope::Mission(_) | RedScope::Subject(_))
 }
 
-/// Merges two calls: the verbs of both, on the scope that freezes the subject.
+/// Merges `call` into `into`. The result has the verbs of both. It keeps the scope of `into` if that scope
+/// freezes the subject, and otherwise gets the scope of `call`.
 fn merge(into: &mut RedCall, mut call: RedCall) {
     let scope = if freezes_subject(&into.scope) { into.scope.clone() } else { call.scope.clone() };
     change_scope(into, &scope);
@@ -68,15 +72,17 @@ const fn freezes_subject(scope: &RedScope) -> bool {
     matches!(scope, RedScope::Intent(_) | RedScope::Subject(_))
 }
 
-/// Whether the end of a standing RED would also end what `call` asks for.
+/// Whether `standing` serves as the RED for `call`, so that its reset would also end the stop that `call` asks for.
 pub(super) fn is_ended_with(standing: &StandingV1, call: &RedCall) -> bool {
     let is_same_subject = call.proposer.is_some() && standing.proposer == call.proposer;
     let are_personal = is_personal(&standing.scope) && is_personal(&call.scope);
     stops(&standing.scope, &call.scope) || (is_same_subject && are_personal)
 }
 
-/// Adapts a call to the standing REDs of the same subject. `None` if the subject is frozen already.
-/// Otherwise the call freezes it.
+/// Adapts a call with a personal scope to the standing REDs of its proposer. Other calls stay as they are.
+///
+/// Returns `None` if a standing RED already freezes the proposer. If the proposer's REDs stop only missions,
+/// widens the call to the proposer itself. Without such REDs the call is unchanged.
 fn adapt_to_standing(mut call: RedCall, standing: &[StandingV1]) -> Option<RedCall> {
     if !is_personal(&call.scope) {
         return Some(call);
@@ -84,8 +90,8 @@ fn adapt_to_standing(mut call: RedCall, standing: &[StandingV1]) -> Option<RedCa
     let Some(proposer) = call.proposer.clone() else {
         return Some(call);
     };
-    let is_theirs = |it: &&StandingV1| it.proposer.as_ref() == Some(&proposer);
-    let mut earlier_reds = standing.iter().filter(is_theirs).filter(|it| is_personal(&it.scope)).peekable();
+    let has_same_proposer = |it: &&StandingV1| it.proposer.as_ref() == Some(&proposer);
+    let mut earlier_reds = standing.iter().filter(has_same_proposer).filter(|it| is_personal(&it.scope)).peekable();
     let subject = RedScope::Subject(proposer.clone());
     let is_stopped = standing.iter().any(|it| stops(&it.scope, &subject));
     if earlier_reds.peek().is_none() && !is_stopped {

@@ -1,6 +1,7 @@
 //! Judges resets. A reset is an intent that ends REDs. It needs stricter checks than other intents.
 //!
-//! The journal gives each RED a *ground*, a numbered reason for the freeze. A reset names grounds.
+//! The journal gives each RED a *ground*, a numbered reason for the freeze. A reset names the grounds
+//! that it ends. Until then, their REDs are *standing*. A rule *trips* when it calls for a RED.
 //!
 //! ```text
 //!   ResetFrozen ─▶ cause stated? · stops on the named grounds complete? · no rule still trips? ─▶ satisfied
@@ -8,11 +9,11 @@
 //! ```
 //!
 //! The REDs on the grounds that the reset names do not withhold it, because it is meant to end
-//! them. Any other RED that covers the reset withholds it. The journal checks grounds that this
-//! sentinel does not know.
+//! them. Any other RED that covers the reset withholds it. Grounds that this sentinel does not know
+//! are left for the journal to check.
 //!
 //! Rules are checked again for all intents that tripped them, under the current conditions. An
-//! expired intent trips only a quota whose period still contains it.
+//! expired intent can still trip only a rule with a quota, while that quota is exceeded.
 
 use std::collections::BTreeSet;
 
@@ -27,8 +28,9 @@ const RESET: &str = "reset";
 /// Name of the same finding for all other intents.
 const STANDING: &str = "standing-reds";
 
-/// The outcome if a RED covers an intent. The intent may name a later epoch than the sentinel
-/// has read completely. It may then come after the RED's reset, and a final WITHHELD would be wrong.
+/// The outcome for an intent that a standing RED covers. Usually the intent is withheld. But there is no
+/// verdict if the sentinel has not read the journal completely up to the intent's epoch. The RED may have been
+/// reset before the intent was made, and a final WITHHELD would then be wrong.
 fn outcome_if_covered(intent: &SovereignActionIntentV1, facts: &FreezeFacts<'_>) -> Outcome {
     if intent.autonomy_epoch > facts.epochs.autonomy || facts.may_lack_reset {
         Outcome::CannotJudge
@@ -38,8 +40,8 @@ fn outcome_if_covered(intent: &SovereignActionIntentV1, facts: &FreezeFacts<'_>)
 }
 
 impl Judge {
-    /// Takes the proof that grounds were reset, after the outbox has taken it. If the cause of a
-    /// rule is still present, the rule trips again at once.
+    /// Raises a new RED for each rule that still trips after a reset. Call this after the outbox has handled
+    /// the proof of the reset.
     pub fn handle_reset(&self, epochs: Epochs, outbox_status: OutboxStatus<'_>, out: &mut Vec<Effect>) {
         let new_reds = merge_reds::new_reds(self.still_tripping(epochs), outbox_status);
         out.extend(new_reds.into_iter().map(Effect::Raise));
@@ -63,6 +65,7 @@ impl Judge {
         }
     }
 
+    /// Judges a reset. Returns the outcome, and its reason for people.
     fn reset_finding(
         &self,
         intent: &SovereignActionIntentV1,
@@ -129,7 +132,7 @@ impl Judge {
         calls
     }
 
-    /// Whether a rule was tripped by an intent whose bytes are not kept. It cannot be checked
+    /// Whether a rule was tripped by an intent whose bytes are not kept. Such an intent cannot be checked
     /// again.
     fn has_unkept_trips(&self) -> bool {
         !self.trips_not_kept.is_empty()
