@@ -1,7 +1,11 @@
 //! The section `[rules]` of the configuration, and its conversion to [`redlatch_watch::Rules`].
 //!
-//! Values are the words that records use (`land`, `high`, `A3`, `fence_epoch`). A resource is
-//! written `repository:ref-prefix`. The sentinel does not start with a rule that it cannot read.
+//! The sentinel judges each frozen intent by these rules. It withholds its GREEN from an intent that exceeds a *limit*,
+//! such as the highest risk. It raises a RED if an intent meets all conditions of a *tripwire*. The *verbs* of a
+//! tripwire say what that RED orders, for example a rollback.
+//!
+//! Values are spelled as in records (`land`, `high`, `A3`, `fence_epoch`). A resource is written
+//! `repository:ref-prefix`. The sentinel reads the rules when it starts, and refuses to start if a rule is invalid.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,8 +25,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct RulesConfig {
-    /// The sentinel gives no verdict if the proof of the freeze is older than this, in milliseconds
-    /// of state time.
+    /// The sentinel gives no verdict if the proof that the intent is frozen is older than this, in milliseconds of
+    /// state time.
     pub proof_age_ms_max: u64,
     /// Lifetime of a verdict in milliseconds of state time. At most ten minutes.
     pub verdict_ttl_ms: u64,
@@ -33,16 +37,16 @@ pub struct RulesConfig {
     pub forbidden: Vec<String>,
     /// The highest risk that can get a GREEN: `low`, `medium` or `high`.
     pub risk_max: String,
-    /// An intent must name at least this many digests of evidence. Verifiers and clauses check the
-    /// evidence itself.
+    /// An intent must name at least this many digests of evidence. Verifiers and policy clauses check
+    /// the evidence itself.
     pub evidence_min: usize,
-    /// A file of Cedar policies that must also permit an intent. Empty for none.
+    /// A file of Cedar policies that must also permit an intent. If the path is empty, no Cedar policy applies.
     pub policies: PathBuf,
     /// How many intents a subject may freeze in a period.
     pub rate: QuotaConfig,
     /// How many intents of a subject may get a GREEN in a period.
     pub budget: QuotaConfig,
-    /// Combinations that raise a RED.
+    /// Combinations of conditions. An intent that meets all conditions of one entry raises a RED.
     pub tripwires: Vec<TripwireConfig>,
 }
 
@@ -64,14 +68,15 @@ impl Default for RulesConfig {
 }
 
 impl RulesConfig {
-    /// Names each rule that can never take effect, and says what to write.
+    /// Returns a message for each rule that can never take effect. The message says how to correct the rule.
     pub fn flaws(&self) -> Vec<String> {
         let allowed = || self.allowed.iter().map(String::as_str);
         let repositories = allowed().filter_map(|rule| rule.split_once(':')).map(|(repository, _)| repository);
         let realms = if allowed().any(|it| it.starts_with(EVERY_ADDED)) {
-            // Persons can add a repository of any name.
+            // Persons can add a repository of any name, so a rule about an unlisted repository may take effect later.
             Realms::of_rules(allowed())
         } else {
+            // A rule about a repository that `allowed` does not list is reported as a flaw.
             Realms::of_rules(allowed()).only(repositories)
         };
         let tripwires = self.tripwires.iter();
@@ -98,16 +103,16 @@ pub struct QuotaConfig {
     pub window_ms: u64,
 }
 
-/// One entry of `[[rules.tripwires]]`. A condition that is empty, false or 0 is not used. All
-/// others must hold.
+/// One entry of `[[rules.tripwires]]`. A condition that is empty, false or 0 is not used. The tripwire raises a RED
+/// if an intent meets all other conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct TripwireConfig {
-    /// The name in findings.
+    /// The name by which the sentinel's findings refer to this tripwire.
     pub name: String,
-    /// `intent`, `mission`, `proposer`, `action_class` or `everything`.
+    /// What the RED stops: `intent`, `mission`, `proposer`, `action_class` or `everything`.
     pub scope: String,
-    /// Verbs in addition to freeze and fence.
+    /// What the RED orders in addition to freeze and fence, for example `rollback`.
     pub verbs: Vec<String>,
     /// The intent acts on this resource, or on one below it.
     pub resource: String,
@@ -121,14 +126,14 @@ pub struct TripwireConfig {
     pub involves: String,
     /// The intent names no evidence.
     pub without_evidence: bool,
-    /// The proposer froze more intents than this.
+    /// The proposer froze more than this number of intents within this period.
     pub more_than: QuotaConfig,
 }
 
 /// Converts the configured rules.
 pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
     let mut limits = vec![
-        allowed(&config.allowed)?,
+        allowed_limit(&config.allowed)?,
         Limit::Forbidden(resources("rules.forbidden", &config.forbidden)?),
         Limit::Risk(risk("rules.risk_max", &config.risk_max)?),
     ];
@@ -143,16 +148,17 @@ pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
     Ok(Rules { limits, tripwires: tripwires.collect::<Result<_, _>>()?, proof_age_ms_max: config.proof_age_ms_max })
 }
 
-/// The limit of `allowed`.
-fn allowed(entries: &[String]) -> Result<Limit, SetupFailure> {
+/// Converts the entries of `rules.allowed` to one limit. An entry that begins with `*:` allows its ref prefix in every
+/// repository that persons have added. Those repositories are not known yet, so their set starts empty.
+fn allowed_limit(entries: &[String]) -> Result<Limit, SetupFailure> {
     let key = "rules.allowed";
-    let (added, named): (Vec<String>, Vec<String>) =
+    let (wildcard_entries, named_entries): (Vec<String>, Vec<String>) =
         entries.iter().cloned().partition(|it| it.starts_with(EVERY_ADDED));
-    let scopes = resources(key, &named)?;
-    if added.is_empty() {
+    let scopes = resources(key, &named_entries)?;
+    if wildcard_entries.is_empty() {
         return Ok(Limit::Allowed(scopes));
     }
-    let prefixes = added.iter().map(|it| Text::new(&it[EVERY_ADDED.len()..]));
+    let prefixes = wildcard_entries.iter().map(|it| Text::new(&it[EVERY_ADDED.len()..]));
     let ref_prefixes = prefixes.collect::<Result<_, _>>();
     Ok(Limit::AllowedOrAdded(AllowedOrAdded {
         scopes,
@@ -162,6 +168,7 @@ fn allowed(entries: &[String]) -> Result<Limit, SetupFailure> {
 }
 
 impl QuotaConfig {
+    /// Returns `None` if the rule is switched off.
     fn quota(self) -> Option<Quota> {
         (self.window_ms > 0).then_some(Quota { intents_max: self.intents_max, window_ms: self.window_ms })
     }
@@ -217,6 +224,7 @@ fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
     Ok(when)
 }
 
+/// Returns the value that a lookup of `text` has found, or an error about the setting `key` if the lookup has failed.
 fn require_known<T>(key: &'static str, text: &str, found: Option<T>) -> Result<T, SetupFailure> {
     found.ok_or_else(|| SetupFailure::setting(key, format!("unknown value {text:?}")))
 }

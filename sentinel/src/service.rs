@@ -1,7 +1,9 @@
 //! The gRPC service `redlatch.v1.Sentinel`: checks the caller's role, and converts requests and
 //! answers.
 //!
-//! A call runs to its end even if its caller disconnects.
+//! Nodes call the service for verdicts, officers to order a stop, and other subjects to report the readings of signals.
+//! `SentinelContext` does the work of each call. A call that can change the sentinel's state runs to its end even if
+//! its caller disconnects.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -27,9 +29,10 @@ pub(crate) enum Call {
     Evaluate,
     /// Order a stop.
     Raise,
-    /// Report two heads that contradict each other.
+    /// Report two signed heads of the journal that contradict each other.
     Alarm,
-    /// Compare the outbox with a verifier's memory.
+    /// Compare the outbox with the last beat that a verifier remembers. A *beat* is the sentinel's signed sign of life,
+    /// and contains the number and hash of its last RED.
     Remember,
     /// Report readings of signals.
     Report,
@@ -41,7 +44,8 @@ pub(crate) enum Call {
 pub(crate) const fn callers_of(call: Call) -> &'static [Role] {
     match call {
         Call::Evaluate => &[Role::Node],
-        // Persons and agents have the role client. The key of the order tells them apart.
+        // Persons and agents both have the role client, so the role cannot exclude agents. The sentinel does that
+        // later, when it checks which key has signed the order.
         Call::Raise => &[Role::Operator, Role::Client],
         Call::Outbox => &[Role::Operator],
         Call::Alarm => &[Role::Verifier, Role::Node],
@@ -54,7 +58,8 @@ pub(crate) const fn callers_of(call: Call) -> &'static [Role] {
 pub(crate) const CALLERS: [Role; 6] =
     [Role::Node, Role::Verifier, Role::Client, Role::Operator, Role::Runner, Role::Gate];
 
-/// Most open calls of one caller. Agents may connect too, and must not use up the sentinel.
+/// The maximum number of open calls of one caller. Agents may connect too, and must not be able to overload the
+/// sentinel.
 const CALLS_PER_CALLER_MAX: usize = 256;
 
 /// The limits of the sentinel's listener.
@@ -62,7 +67,7 @@ pub(crate) fn limits() -> Limits {
     Limits { calls_per_caller_max: CALLS_PER_CALLER_MAX, ..Limits::default() }
 }
 
-/// Most readings in one report.
+/// The maximum number of readings in one report.
 const READINGS_MAX: usize = 64;
 
 /// The implementation of the service.
@@ -112,33 +117,34 @@ fn request_error_status(why: &RequestError) -> Status {
     kind.status(why.to_string())
 }
 
-/// The readings of a report: those that name no agent, and the others.
+/// Parses the readings of a report. Returns first the ordinary readings, and then the readings that are about an agent.
 fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading>), Status> {
     let invalid = |what: String| NoAnswer::Invalid.status(what);
     if report.readings.len() > READINGS_MAX {
         return Err(invalid(format!("more than {READINGS_MAX} readings")));
     }
-    let mut plain = Vec::new();
-    let mut of_agents = Vec::new();
-    for it in report.readings {
+    let mut plain_readings = Vec::new();
+    let mut agent_readings = Vec::new();
+    for reported in report.readings {
         let reading = Reading {
-            name: it.name.parse().map_err(|error| invalid(format!("{error}")))?,
-            lowest: it.lowest,
-            highest: it.highest,
+            name: reported.name.parse().map_err(|error| invalid(format!("{error}")))?,
+            lowest: reported.lowest,
+            highest: reported.highest,
         };
-        match it.subject.as_str() {
-            "" => plain.push(reading),
-            agent => of_agents.push(AgentReading {
+        match reported.subject.as_str() {
+            "" => plain_readings.push(reading),
+            agent => agent_readings.push(AgentReading {
                 reading,
                 agent: agent.parse().map_err(|error| invalid(format!("subject: {error}")))?,
-                epoch: AutonomyEpoch(it.autonomy_epoch),
+                epoch: AutonomyEpoch(reported.autonomy_epoch),
             }),
         }
     }
-    Ok((plain, of_agents))
+    Ok((plain_readings, agent_readings))
 }
 
-/// The progress of an entry in an answer: its name, and the number of its latch.
+/// Converts the progress of an outbox entry to two fields of the answer: the name of the stage, and the number of the
+/// RED's latch if that stage has a number.
 const fn progress_fields(progress: Progress) -> (&'static str, Option<u64>) {
     match progress {
         Progress::Chained => ("chained", None),
@@ -167,11 +173,13 @@ impl<S: Store> Sentinel for SentinelService<S> {
         let context = Arc::clone(&self.0);
         let order = request.into_inner().order;
         let raise = async move {
-            // Counts the call until it ends, even if its caller disconnects.
+            // Holding the permit counts this call against its caller's limit until the work ends, even if the caller
+            // disconnects.
             let _permit = permit;
             context.raise(&order).await
         };
         match run_to_completion(raise).await? {
+            // The hardware token that holds the sentinel's key has failed to sign the RED.
             Ok((number, Some(entry))) if entry.lacks_signature() => Err(NoAnswer::Indeterminate.status(format!(
                 "RED {number} is stored, but takes effect in the journal only when the sentinel's token signs again"
             ))),
@@ -211,9 +219,9 @@ impl<S: Store> Sentinel for SentinelService<S> {
     async fn report(&self, request: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
         check_role(&request, Call::Report)?;
         let reporter = transport::caller(&request)?.name;
-        let (readings, of_agents) = readings(request.into_inner())?;
+        let (readings, agent_readings) = readings(request.into_inner())?;
         let context = Arc::clone(&self.0);
-        let report = async move { context.report(&reporter, &readings, &of_agents).await };
+        let report = async move { context.report(&reporter, &readings, &agent_readings).await };
         match run_to_completion(report).await? {
             Ok(reds) => Ok(Response::new(v1::ReportResponse { reds: reds.into_iter().map(|red| red.0).collect() })),
             Err(why) => Err(request_error_status(&why)),

@@ -1,4 +1,8 @@
-//! Connects the sentinel to the shell that all processes share.
+//! The entry point of the program `redlatch-sentinel`.
+//!
+//! The *shell* (`redlatch_service::shell`) is the `main` function that all services share. It handles the command line,
+//! the configuration and the logs. This file implements the shell's trait `Service`, which tells the shell how to check
+//! the sentinel's configuration, and how to start and run the sentinel.
 
 use std::future::Future;
 
@@ -47,6 +51,7 @@ impl Service for Sentinel {
     fn flaws(config: &SentinelConfig, files: &SentinelFiles) -> Vec<Flaw> {
         let addresses = Addresses::default().table("nodes", &config.nodes).single("actuator", &config.actuator);
         let mut flaws = addresses.flaws(&config.genesis);
+        // If the rules may be pinned, the operator cannot correct them alone, so their flaws are only warnings.
         let is_tolerated = may_be_pinned(config, files);
         let texts = config.rules.flaws().into_iter();
         flaws.extend(texts.map(|text| Flaw { text, is_tolerated }));
@@ -86,9 +91,11 @@ impl Service for Sentinel {
         let data = config.data;
         let store = world::blocking(move || RedbStore::open_reserved(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
-        let memory = store.clone();
+        // In a new production organism, the sentinel sends the nodes its agreement to the founding bundle. Each such
+        // message also states whether the sentinel's store is still empty.
+        let shared_store = store.clone();
         let genesis = (config.genesis.as_path(), &files.genesis);
-        let is_empty = move || knows_no_journal(&memory);
+        let is_empty = move || knows_no_journal(&shared_store);
         founding::agree(genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = SentinelProcess::start(SentinelParts {
@@ -126,8 +133,11 @@ impl Service for Sentinel {
     }
 }
 
-/// Whether a roster may pin the configured policy, which only the root can change then. Later rosters are in the
-/// store, and a running sentinel has locked it.
+/// Whether a roster might pin the configured policy. Only the root can change a pinned policy.
+///
+/// Only the first roster, in the genesis, can be checked here. Later rosters are in the store, which a running sentinel
+/// has locked. So the answer is also `true` if a later roster may exist: if the genesis does not have this sentinel's
+/// key, or if the data folder has been used before.
 fn may_be_pinned(config: &SentinelConfig, files: &SentinelFiles) -> bool {
     let genesis = setup::read_genesis(&config.genesis);
     let founding_policy = genesis.map(|it| it.record().roster.sentinel.policy_digest);

@@ -1,6 +1,9 @@
 //! The section `[[signals]]` of the configuration, and the signals that the sentinel measures
 //! itself.
 //!
+//! A signal is a measurement that causes a RED when it is out of bounds. Its *reporter* is the subject that sends the
+//! readings. The *verbs* of a signal say what its RED orders. The sentinel watches four kinds of signals:
+//!
 //! ```text
 //!   [[signals]] ─▶ a signal that a subject reports
 //!               ─▶ a signal that the sentinel measures: node/NAME, clock/skew-ms
@@ -15,12 +18,12 @@ use redlatch_types::records::{DEMOTION_SIGNAL, RedScope};
 use redlatch_watch::signals::{Signal, WhenSilent};
 use serde::{Deserialize, Serialize};
 
-/// Most signals in a configuration.
+/// The maximum number of signals in a configuration.
 pub const SIGNALS_MAX: usize = 256;
 
 const KEY: &str = "signals";
 
-/// Prefix of a node's heartbeat. The node proves that it is alive by signing a nonce.
+/// The name prefix of the signals that are a node's heartbeat. The node proves that it is alive by signing a nonce.
 pub(crate) const NODE: &str = "node/";
 /// State time minus this machine's clock, in milliseconds. Measured whenever a test pulse reaches
 /// the journal.
@@ -45,13 +48,13 @@ pub struct SignalConfig {
     /// Whether a stale signal raises a RED. If not, intents in its scope get no verdict while it is
     /// stale.
     pub silence_stops: bool,
-    /// `mission:NAME`, `subject:NAME`, `action:CLASS` or `everything`.
+    /// What the RED stops: `mission:NAME`, `subject:NAME`, `action:CLASS` or `everything`.
     pub scope: String,
-    /// Verbs in addition to freeze and fence.
+    /// What the RED orders in addition to freeze and fence. A signal cannot order a rollback.
     pub verbs: Vec<String>,
 }
 
-/// Converts the configured signals, and adds the one that is always watched.
+/// Converts the configured signals, and adds `journal/lost-leaves`, which the sentinel always watches.
 pub fn signals(configs: &[SignalConfig]) -> Result<Vec<Signal>, SetupFailure> {
     if configs.len() > SIGNALS_MAX {
         let what = format!("{} signals are configured, at most {SIGNALS_MAX} are allowed", configs.len());
@@ -59,19 +62,19 @@ pub fn signals(configs: &[SignalConfig]) -> Result<Vec<Signal>, SetupFailure> {
     }
     let mut signals = vec![lost_leaves()];
     for config in configs {
-        let read = signal(config);
-        let read = read.map_err(|what| SetupFailure::setting(KEY, format!("{:?}: {what}", config.name)))?;
-        if signals.iter().any(|it| it.name == read.name) {
+        let converted = signal(config);
+        let converted = converted.map_err(|what| SetupFailure::setting(KEY, format!("{:?}: {what}", config.name)))?;
+        if signals.iter().any(|it| it.name == converted.name) {
             let what = format!("{:?} is configured twice", config.name);
             return Err(SetupFailure::setting(KEY, what));
         }
-        signals.push(read);
+        signals.push(converted);
     }
     Ok(signals)
 }
 
-/// Stops everything if the journal becomes shorter than what was proven of it. No configuration can
-/// switch this off.
+/// The signal that stops everything if the nodes lose leaves that they have already proven to the sentinel. No
+/// configuration can switch this signal off.
 fn lost_leaves() -> Signal {
     Signal {
         name: valid_name(LOST_LEAVES),
@@ -85,8 +88,10 @@ fn lost_leaves() -> Signal {
     }
 }
 
-/// The evidence rule gives this signal its reporters and its threshold, and each report its scope. So the entry has only
-/// a name, and never needs a new pin.
+/// Converts the entry for `autonomy/errors`, the signal by which runners report an agent that makes too many errors.
+///
+/// The reporters and the threshold come from the constitution's evidence rule, and the scope is the agent in each
+/// report. So the entry has only a name. It never has to change, and so never needs a new pin of the sentinel's policy.
 fn demotion(config: &SignalConfig) -> Result<Signal, String> {
     let only_name = SignalConfig { name: config.name.clone(), ..SignalConfig::default() };
     if *config != only_name {
@@ -96,10 +101,12 @@ fn demotion(config: &SignalConfig) -> Result<Signal, String> {
     Ok(Signal { name: valid_name(DEMOTION_SIGNAL), at_most: None, ..lost_leaves() })
 }
 
+/// Converts one entry of `[[signals]]`. The error says what is wrong with the entry.
 fn signal(config: &SignalConfig) -> Result<Signal, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let name: Name = config.name.parse().map_err(|error| text(&error))?;
     let reporter = match config.reporter.as_str() {
+        // The demotion signal has its own conversion, and skips the rest of this function.
         "" if config.name == DEMOTION_SIGNAL => return demotion(config),
         "" if is_measured_here(&config.name) => None,
         "" => return Err("`reporter` is missing".to_owned()),

@@ -40,7 +40,8 @@ pub enum StartFailure {
     /// The store cannot be used.
     #[error(transparent)]
     Kept(#[from] StoredDataError),
-    /// The stored judgements cannot be read. The sentinel could allow what it has withheld before.
+    /// The stored judgements cannot be read. If the sentinel ran without them, it could allow an intent that it has
+    /// withheld before.
     #[error("this sentinel must not judge from its store: {0}")]
     Memory(#[from] CorruptMemory),
     /// The sentinel had to stop.

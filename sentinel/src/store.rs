@@ -1,8 +1,15 @@
-//! The sentinel's store: outbox, judgements, executed orders, answered alarms, officers, and the
-//! position in the journal.
+//! Reads and writes what the sentinel must remember after a restart.
 //!
-//! Every change of the outbox is one synced transaction. It first compares the writer generation.
-//! So if a second process opens the same store, the next write of the first one fails.
+//! The store holds the outbox, the *judgements* (the sentinel's verdicts on intents), the stop orders and alarms that
+//! the sentinel has acted on, the officers, and how far the sentinel has read the journal. It also holds the *trust*:
+//! the proven roster and rules by which the sentinel checks the journal's signatures.
+//!
+//! Every change of the outbox is one synced transaction, which first checks the *writer generation*. That is a number
+//! that each process raises when it opens the outbox. So if a second process opens the same store, the next write of
+//! the first process fails.
+//!
+//! A sentinel that replaces another *inherits* its REDs: it raises them again if the journal lacks them. Such a *former
+//! RED* is *settled* once the journal has latched it, or this sentinel has raised it again.
 
 use minicbor::{Decode, Encode};
 use redlatch_link::follow::TrustV1;
@@ -17,7 +24,7 @@ use redlatch_watch::verdict::JudgementV1;
 const OUTBOX: Table = Table("outbox");
 const ENTRIES: Table = Table("outbox-entries");
 const JUDGEMENTS: Table = Table("judgements");
-/// The roots of the REDs of replaced sentinels that need no repeat, and the row [`INHERITS`].
+/// Has a row for each settled former RED, keyed by the RED's hash (its *root*). Also has the row [`INHERITS`].
 const FORMER_REDS: Table = Table("former-reds");
 const ORDERS: Table = Table("orders");
 const JOURNAL: Table = Table("journal");
@@ -28,6 +35,7 @@ const STATE: &[u8] = b"state";
 const CAUSES: &[u8] = b"causes";
 const KNOWN: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
+/// This row exists if the sentinel inherits former REDs.
 const INHERITS: &[u8] = b"inherits";
 const OWNER: &[u8] = b"owner";
 
@@ -58,11 +66,11 @@ pub struct KnownV1 {
     /// The last RED of this sentinel that the journal latched in order.
     #[n(2)]
     pub watermark: Head,
-    /// Leaves before this one belong to a sentinel that the root has replaced. Its REDs are in
-    /// another chain.
+    /// The position of the first leaf that can be about this sentinel's chain of REDs. Earlier leaves date from the
+    /// time of a sentinel that the root has replaced, whose REDs form another chain.
     #[n(3)]
     pub chain_from: u64,
-    /// The history of the journal that this is about. `None` for the first one.
+    /// The history of the journal to which these positions refer. `None` means the first history, before any recovery.
     #[n(4)]
     pub history: Option<u64>,
 }
@@ -126,7 +134,8 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
     })
 }
 
-/// Whether this sentinel remembers no journal, no judgement and no RED. Any doubt counts as a memory.
+/// Whether this sentinel remembers no journal, no judgement and no RED. Returns `false` if the store cannot be read,
+/// because the store might then hold any of these.
 pub fn knows_no_journal<S: Store>(store: &S) -> bool {
     stored(store).is_ok_and(|it| {
         let has_judged = !it.judgements.is_empty() || !it.outbox.entries.is_empty();
@@ -155,11 +164,11 @@ fn key(number: OutboxEpoch) -> [u8; 8] {
     number.0.to_be_bytes()
 }
 
-/// Carries out one write of the outbox. Fails if another process has opened the outbox since.
+/// Carries out one write of the outbox. Fails if another process has opened the outbox after this process did.
 pub(crate) fn persist<S: Store>(store: &S, write: &Write) -> Result<(), StoredDataError> {
     store.write(|view| {
-        let stored = generation_of(view.get(OUTBOX, STATE)?.as_deref());
-        if stored != write.expected_generation {
+        let stored_generation = generation_of(view.get(OUTBOX, STATE)?.as_deref());
+        if stored_generation != write.expected_generation {
             return Err(StoredDataError::AnotherWriter);
         }
         if write.keep == Keep::Nothing {
@@ -216,29 +225,33 @@ pub(crate) fn keep_order<S: Store>(store: &S, order: &Digest, number: OutboxEpoc
     Ok(store.put(ORDERS, &order.0, &key(number))?)
 }
 
-/// Marks a store that settles the latches of replaced sentinels from the first leaf on. An earlier build has settled
-/// none, so its store must not inherit.
+/// Records that this sentinel inherits former REDs. The caller does this only for a new store, for which the sentinel
+/// reads the journal from the first leaf on and settles each latched former RED. A store of an earlier build has no
+/// record of settled REDs, so its sentinel must not inherit.
 pub(crate) fn begin_inheriting<S: Store>(store: &S) -> Result<(), StoredDataError> {
     Ok(store.put(FORMER_REDS, INHERITS, &[])?)
 }
 
-/// Stores that a RED of a replaced sentinel is latched, or was raised again. That counts while the journal has the leaf
-/// at `position`.
+/// Records that the former RED with the hash `root` is settled. The RED stays settled as long as the journal has the
+/// leaf at `position`.
 pub(crate) fn settle_former_red<S: Store>(store: &S, root: &Digest, position: u64) -> Result<(), StoredDataError> {
     Ok(store.put(FORMER_REDS, &root.0, &position.to_be_bytes())?)
 }
 
-/// Forgets what the leaves from `first_lost` on have settled.
+/// Marks former REDs as unsettled again after a recovery has dropped the leaves from position `first_lost` on. This
+/// affects each RED that was settled by such a leaf.
 pub(crate) fn reopen_former_reds<S: Store>(store: &S, first_lost: u64) -> Result<(), StoredDataError> {
     for (root, position) in store.range(FORMER_REDS, &[], None, usize::MAX)? {
-        if <[u8; 8]>::try_from(position).is_ok_and(|it| u64::from_be_bytes(it) >= first_lost) {
+        // The row `INHERITS` has an empty value, so it is never deleted.
+        let is_leaf_lost = <[u8; 8]>::try_from(position).is_ok_and(|it| u64::from_be_bytes(it) >= first_lost);
+        if is_leaf_lost {
             store.write(|view| view.delete(FORMER_REDS, &root))?;
         }
     }
     Ok(())
 }
 
-/// Whether this sentinel must still raise a RED of a replaced sentinel.
+/// Whether this sentinel must still raise the former RED with the hash `root`.
 pub(crate) fn must_inherit<S: Store>(store: &S, root: &Digest) -> Result<bool, StoredDataError> {
     Ok(store.get(FORMER_REDS, INHERITS)?.is_some() && store.get(FORMER_REDS, &root.0)?.is_none())
 }
@@ -248,7 +261,7 @@ pub(crate) fn keep_alarms<S: Store>(store: &S, alarms: &AlarmsV1) -> Result<(), 
     Ok(store.put(ALARMS, STATE, &alarms.to_canonical())?)
 }
 
-/// Stores the RED of each cause.
+/// Stores which RED each cause has raised. A *cause* is a reason to stop other than an intent, such as a signal.
 pub(crate) fn keep_causes<S: Store>(store: &S, causes: &CausesV1) -> Result<(), StoredDataError> {
     Ok(store.put(ALARMS, CAUSES, &causes.to_canonical())?)
 }
@@ -274,8 +287,8 @@ pub(crate) fn keep_known<S: Store>(store: &S, known: &KnownV1, trust: Option<&Tr
     })
 }
 
-/// Marks the store as owned by this sentinel. Also stores the trust, if the nodes were asked for
-/// it.
+/// Marks the store as owned by this sentinel. Also stores `trust`, which is given if the sentinel has fetched it from
+/// the nodes.
 pub(crate) fn own<S: Store>(store: &S, owner: &PublicKey, trust: Option<&TrustV1>) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {

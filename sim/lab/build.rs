@@ -1,4 +1,5 @@
-//! Tells the benchmark whether cargo's profile derives from `release`. Only a build script can see that.
+//! Sets `BASE_PROFILE`, from which the benchmark learns whether cargo's build profile derives from `release`. Cargo
+//! gives that information only to a build script.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

@@ -1,5 +1,5 @@
-//! `redlatch chaos`: races REDs against landings, calls and promotions, and breaks hosts and links. It then checks the
-//! promises, and writes a report.
+//! `redlatch chaos`: races REDs against landings, calls and promotions, and breaks hosts and links. It then checks
+//! redlatch's *promises*, such as "nothing that was acknowledged is lost", and writes a report.
 //!
 //! ```text
 //!   sandbox ─▶ network, hosts ◀── faults ──┐
@@ -8,7 +8,11 @@
 //!                 └───┴───┴── observer ─▶ record ─▶ check ─▶ summary ─▶ page, JSON
 //! ```
 //!
-//! Everything before the record only acts and takes notes. Everything after it is pure. `--week` is a run of its own.
+//! The diagram shows the modules. The *record* holds everything that the run has seen. The modules before the record
+//! act on the organism and write to the record, but judge nothing. The modules after the record are pure functions of
+//! it.
+//!
+//! `--week` is a separate kind of run, which the module `week` plays and judges.
 
 mod agent;
 mod check;
@@ -43,7 +47,7 @@ use redlatch_types::time::rfc3339;
 
 use schedule::Kind;
 
-/// A longer run would fill the memory, which holds all disks.
+/// The longest run. The disks of all hosts are kept in memory, and a longer run would fill the memory.
 const MINUTES_MAX: f64 = 240.0;
 
 /// Options of `redlatch chaos`.
@@ -101,6 +105,8 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
     check_new(&out)?;
     let record = match &arguments.started_from {
         _ if arguments.observed.observe => observe::run(&arguments.observed, arguments.minutes, common).await?,
+        // The user has started this process. It only starts the same command in a sandbox, which then takes the next
+        // arm, and writes the report.
         None => return sandbox::run_again_inside().await,
         Some(outside) => {
             sandbox::check_inside(outside)?;
@@ -120,9 +126,11 @@ fn default_folder() -> PathBuf {
     PathBuf::from(format!("chaos-report-{digits}"))
 }
 
-/// Fails now, and not after the run, if the folder has files or cannot be created. Leaves nothing behind.
+/// Checks that the report's folder is empty and writable, or can be created. This is done before the run, so that a bad
+/// folder does not waste a whole run. The check leaves no file or folder behind.
 fn check_new(out: &Path) -> Result<(), Failure> {
-    let usable = match std::fs::read_dir(out).map(|mut it| it.next().is_some()) {
+    let has_entries = std::fs::read_dir(out).map(|mut it| it.next().is_some());
+    let usable = match has_entries {
         Ok(true) => Err("it is not empty".to_owned()),
         Ok(false) => tempfile::tempfile_in(out).map(drop).map_err(|it| it.to_string()),
         Err(_) => std::fs::create_dir(out).and_then(|()| std::fs::remove_dir(out)).map_err(|it| it.to_string()),

@@ -6,8 +6,9 @@
 //!        └─ leaves of the journal, signed records ─▶ timeline, assertions ─▶ exit code
 //! ```
 //!
-//! Every line with a position was read back from the nodes' journals. The demo starts the organism with the code of
-//! `redlatch dev`, and then uses only commands that any user can run. Its exit code is 0 only if every assertion held.
+//! The timeline shows some events with their position in the journal. The demo has read each of these events back from
+//! the nodes. The demo starts the organism with the code of `redlatch dev`, and then uses only commands that any user
+//! can run. Its exit code is 0 only if every assertion held.
 
 mod cluster;
 mod evidence;
@@ -97,7 +98,8 @@ async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<()
     cluster.configure_verifiers(strict)?;
     cluster.start(shop::SERVICES).await?;
     if strict > DISSENTS_MAX {
-        // The landing queue would not refuse a change that is only too large. It would ask persons.
+        // So many verifiers reject the landing that it must be refused. Show that without the landing queue, because
+        // the queue does not refuse a change that is only too large, but asks persons.
         return strict::play(cluster, &repository, strict).await;
     }
     cluster.start_queue().await?;

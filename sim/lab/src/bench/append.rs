@@ -4,8 +4,11 @@
 //!   client ─ FreezeIntent ─▶ frozen ─ Withdraw ─▶ withdrawn ─ FreezeIntent ─▶ …      each answer is one append
 //! ```
 //!
-//! So the state does not grow. If a policy clause decides the proposed landing, its intent waits for a gate receipt
-//! that never comes, and only the journal works. Without such a clause, the verifiers judge every intent meanwhile.
+//! Each client withdraws every intent that it freezes, so the journal's state does not grow.
+//!
+//! The intents propose a landing, if possible one that a policy clause decides. Such an intent waits for a gate receipt
+//! that never comes, so the benchmark puts load only on the journal. If the organism has no such clause, the verifiers
+//! also judge every intent during the measurement.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -32,7 +35,7 @@ use super::load::{self, Load, Operation};
 
 /// How long a command is valid. This is short, so that the journal remembers few outcomes.
 const COMMAND_TTL_MS: u64 = 4_000;
-/// How long an intent is valid, in case a client cannot withdraw it.
+/// How long an intent is valid. If a client cannot withdraw its intent, the intent expires after this time.
 const INTENT_TTL_MS: u64 = 60_000;
 /// How often the current state time is fetched, once for all clients.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
@@ -60,7 +63,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
     if !proposer.is_decided_by_clause {
         note("the verifiers judge each intent meanwhile, because no policy clause decides it");
     }
-    // This moves state time on, and shows any refusal before the measurement.
+    // A first intent advances the state time. If the journal refuses it, the benchmark fails before it measures.
     proposer.propose_and_withdraw(&client).await?;
     let leader = Vec::from_iter(super::leader(&client).await);
     let connections = super::connections(&client, &leader, count).await?;
@@ -72,8 +75,8 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
         deadline: client.deadline(),
     });
     world::spawn(refresh_state_time(client.nodes.clone(), Arc::downgrade(&context)));
-    let client = |nodes| AppendClient { nodes, context: Arc::clone(&context), frozen: None };
-    Ok(connections.into_iter().map(client).collect())
+    let new_client = |nodes| AppendClient { nodes, context: Arc::clone(&context), frozen: None };
+    Ok(connections.into_iter().map(new_client).collect())
 }
 
 /// The average size of the two commands that a client sends in turn.
@@ -96,7 +99,7 @@ pub(super) async fn withdrawn_intent(client: &Client) -> Result<IntentDigest, Fa
     proposer.propose_and_withdraw(client).await
 }
 
-/// A subject with a proposal that it repeats.
+/// Signs the commands of the benchmark: it proposes the same landing again and again, and withdraws it.
 struct Proposer {
     signer: Signer,
     proposal: ProposalV1,
@@ -133,19 +136,21 @@ impl Proposer {
         Ok(digest)
     }
 
+    /// Returns the signed command that freezes the proposal.
     fn freeze(&self, stamp: &Stamp, request: &Request) -> Vec<u8> {
         let mut proposal = self.proposal.clone();
         proposal.expires_at = stamp.state_time + INTENT_TTL_MS;
         self.signer.freeze(stamp, request, &proposal)
     }
 
+    /// Returns the signed command that withdraws an intent.
     fn withdraw(&self, stamp: &Stamp, request: &Request, intent_digest: IntentDigest) -> Vec<u8> {
         let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
         self.signer.withdraw(stamp, request, &withdrawal)
     }
 }
 
-/// A landing that a policy clause decides and a grant of the subject covers, if there is one.
+/// Finds a landing that a policy clause decides, and that a grant of the subject covers.
 fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Option<ActionPayload> {
     let mode = in_force.epoch.active_mode;
     let level = in_force.feature_level;
@@ -195,14 +200,14 @@ impl Context {
     }
 }
 
-/// Fetches the state time until the last client is gone.
+/// Keeps the state time in `context` up to date, until the last client has been dropped.
 async fn refresh_state_time(nodes: Nodes, context: Weak<Context>) {
     loop {
         world::sleep(STATUS_INTERVAL).await;
         let Some(context) = context.upgrade() else {
             return;
         };
-        // Ignore errors: the next attempt follows soon, and commands stay valid for longer.
+        // Ignore errors: the next attempt follows long before commands with the old state time would expire.
         if let Ok(status) = nodes.fetch_any_status(random(), context.deadline).await {
             let state_time = status.record().state_time;
             context.state_time.fetch_max(state_time, Ordering::Relaxed);
@@ -219,7 +224,7 @@ pub(super) struct AppendClient {
 }
 
 impl AppendClient {
-    /// The intent that the last operation has frozen.
+    /// The intent that the last operation has frozen. `None` if that operation was a withdrawal, or has failed.
     pub(super) fn frozen(&self) -> Option<IntentDigest> {
         self.frozen
     }
@@ -235,11 +240,12 @@ impl Operation for AppendClient {
             Some(digest) => proposer.withdraw(&stamp, &request, digest),
             None => proposer.freeze(&stamp, &request),
         };
-        // With another retry rule, each client would also ask the followers if the leader is slow. They cannot answer,
-        // and their work would slow the leader further.
+        // With another retry rule, each client would also ask the followers if the leader is slow. The followers
+        // cannot answer, and the extra work would slow the leader further.
         let retry = Retry::Never;
         let deadline = self.context.deadline;
-        let submitted = self.nodes.submit(&command, &retry, deadline, Duration::ZERO).await;
+        let receipt_wait = Duration::ZERO;
+        let submitted = self.nodes.submit(&command, &retry, deadline, receipt_wait).await;
         match submitted.map(Submitted::accepted) {
             Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),
             Ok(Ok(_)) => {}
@@ -251,7 +257,7 @@ impl Operation for AppendClient {
 
     async fn finish(&mut self) {
         if self.frozen.is_some() {
-            // Ignore errors: the intent expires by itself.
+            // One more operation withdraws the last intent. Ignore errors: the intent expires by itself.
             let _ = self.perform().await;
         }
     }

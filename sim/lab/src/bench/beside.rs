@@ -3,12 +3,18 @@
 //! ```text
 //!   for each part: run ─▶ run ─▶ run ─▶ the median of each row
 //!
-//!   an own organism, verifiers, sentinel and actuator paused ─┐   for 1, 64 and 256 clients:
+//!   a temporary organism, all processes but the nodes paused ─┐   for 1, 64 and 256 clients:
 //!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
 //! ```
 //!
-//! The two systems take turns, because the speed of a disk changes within minutes. Each run of a part has new processes
-//! and new data. The answer keeps the finished parts if another part fails, or if the user stops the command.
+//! The benchmark has several *parts*, such as landings or appends. One *run* of a part starts new processes with new
+//! data, and produces *rows* of the result table. Most rows divide a measured value by a reference value, such as git's
+//! time for the same work. A *target* is a bound for that ratio.
+//!
+//! Only the appends are compared with etcd. The two systems take short *turns* under the same load, because the speed
+//! of a disk changes within minutes.
+//!
+//! If a part fails, or if the user stops the command, the finished parts are still printed.
 
 mod ballots;
 mod costs;
@@ -38,7 +44,7 @@ use rows::{Target, row};
 /// Numbers of clients with which both systems are measured.
 const CLIENTS: [u16; 3] = [1, 64, 256];
 /// The processes that pause while only the journal is measured.
-const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "sentinel", "actuator"];
+const NON_NODE_PROCESSES: [&str; 6] = ["v1", "v2", "v3", "v4", "sentinel", "actuator"];
 /// Clients that wait for decisions at the same time.
 const DECIDING_CLIENTS: u16 = 32;
 
@@ -52,11 +58,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The names of the two systems.
 const REDLATCH: &str = "redlatch";
 const ETCD: &str = "etcd";
-/// The turns with each number of clients. If the disk steadily becomes slower, this order favours neither system.
+/// The order in which the systems take turns, for each number of clients. If the disk steadily becomes slower, this
+/// order favours neither system.
 const TURNS: [&str; 4] = [REDLATCH, ETCD, ETCD, REDLATCH];
-/// The length of a turn.
+/// The load of a turn. `take_turns` replaces its number of clients.
 const TURN: Load = Load { clients: 1, rate: None, seconds: 4, warmup: 1 };
-/// Runs with `--median`.
+/// The number of runs of a part with `--median`.
 const MEDIAN_RUNS: usize = 3;
 /// A part is given up after this many failed runs.
 const FAILURES_MAX: usize = 2;
@@ -117,7 +124,7 @@ enum Part {
     Large,
 }
 
-/// The rows of a part, and the turns of both systems if it has any.
+/// The results of a part: its rows, and the measurement of each turn. Only the part `Appends` has turns.
 type Figures = (Vec<ComparedRow>, Vec<ComparedRun>);
 
 impl Part {
@@ -135,7 +142,8 @@ impl Options {
         self.only.is_empty()
     }
 
-    /// The queue's times are mostly those of a check that sleeps, so one run is enough.
+    /// Returns how many runs of `part` to make. The queue always gets one run: most of its time is spent in a check
+    /// that only sleeps, so one run is enough.
     fn runs(&self, part: Part) -> usize {
         if self.median && part != Part::Queue { MEDIAN_RUNS } else { 1 }
     }
@@ -145,26 +153,27 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
     if options.chart.is_some() && !options.has(Part::Appends) {
         return Err(Failure::new(ExitCode::Usage, "--chart needs the appends").hint("add --only appends"));
     }
-    // Check the file first, because the measurement takes minutes.
+    // Check the chart's destination first, because the measurement takes minutes.
     let chart = options.chart.as_deref().map(output::destination).transpose()?;
     let earlier = options.earlier.as_deref().map(costs::earlier_tool).transpose()?;
     let mut comparison = empty_comparison(options).await?;
-    let ended = until_stopped(measure_parts(options, earlier.as_deref(), common, &mut comparison)).await;
+    let result = until_stopped(measure_parts(options, earlier.as_deref(), common, &mut comparison)).await;
     if comparison.rows.is_empty() {
-        return ended;
+        return result;
     }
     output::print(common.output, &comparison, rows::text)?;
     if let Some(chart) = chart.filter(|_| !comparison.runs.is_empty()) {
         chart.write(rows::chart(&comparison).as_bytes(), Access::Public)?;
     }
-    // With `-o json`, a returned failure would print a second object.
-    ended.or_else(|failure| {
+    // Print a failure as a note, and return only its exit code. With `-o json`, returning the failure would print a
+    // second JSON object after the comparison.
+    result.or_else(|failure| {
         output::note(&format!("error: {}. The answer has only the finished parts", failure.text));
         Ok(failure.code as u8)
     })
 }
 
-/// The circumstances of the measurement, without rows.
+/// Returns a comparison that describes the date, the build and the machine, and has no rows yet.
 async fn empty_comparison(options: &Options) -> Result<Comparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
     let version = match etcd::version().await {
@@ -195,7 +204,7 @@ async fn measure_parts(
     common: &Common,
     comparison: &mut Comparison,
 ) -> Done {
-    let mut ended = Ok(0);
+    let mut result = Ok(0);
     for &part in Part::value_variants().iter().filter(|it| options.has(**it)) {
         let name = part.name();
         match median_of(&name, options.runs(part), async || measure_part(part, options, earlier, common).await).await {
@@ -205,14 +214,15 @@ async fn measure_parts(
             }
             Err(failure) => {
                 let text = format!("the part {name} failed: {}", failure.text);
-                ended = ended.and(Err(Failure { text, ..failure }));
+                result = result.and(Err(Failure { text, ..failure }));
             }
         }
     }
-    ended
+    result
 }
 
-/// The median of `runs` runs. Shows each run on standard error as soon as it ends, and repeats a failed run.
+/// Makes `runs` successful runs of a part, and returns the median of each row with the turns of all runs. Shows each
+/// run on standard error as soon as it ends, and repeats a failed run.
 async fn median_of(
     name: &str,
     runs: usize,
@@ -256,6 +266,7 @@ async fn measure_part(
         Part::Large => vec![repository::large_row(common).await?],
         Part::Rebase => vec![repository::rebase_row(common).await?],
         Part::Queue => queue::rows(common).await?,
+        // This part returns its turns as well as its rows.
         Part::Appends => return appends(options, common).await,
         Part::Order => ballots::rows(common).await?,
         Part::Red => stop::rows(common).await?,
@@ -263,40 +274,42 @@ async fn measure_part(
         Part::Idle => vec![costs::idle_row(earlier).await?],
         Part::Decisions => {
             let organism = Organism::start().await?;
-            let own = organism.common(common);
-            vec![decision_latency(&own).await?, decision_throughput(&own).await?]
+            let organism_options = organism.common(common);
+            vec![decision_latency(&organism_options).await?, decision_throughput(&organism_options).await?]
         }
         Part::Recovery => vec![next_commit(&mut Organism::start().await?, common).await?],
     };
     Ok((rows, Vec::new()))
 }
 
-/// Appends beside etcd. The whole benchmark measures them again with all processes awake.
+/// Compares redlatch's appends with etcd's puts, while all processes except the nodes are paused. If the user has not
+/// limited the benchmark with `--only`, measures a second time with all processes running (*awake*).
 async fn appends(options: &Options, common: &Common) -> Result<Figures, Failure> {
     let mut organism = Organism::start().await?;
-    let own = organism.common(common);
+    let organism_options = organism.common(common);
     let etcd = Etcd::start(&organism).await?;
-    organism.pause(&PARTIES);
+    organism.pause(&NON_NODE_PROCESSES);
     let all_awake = false;
-    let mut turns = take_turns(&organism, &etcd, &own, all_awake).await?;
-    organism.resume(&PARTIES);
+    let mut turns = take_turns(&organism, &etcd, &organism_options, all_awake).await?;
+    organism.resume(&NON_NODE_PROCESSES);
     if options.has_all() {
         organism.until_ready().await?;
         let all_awake = true;
-        turns.extend(take_turns(&organism, &etcd, &own, all_awake).await?);
+        turns.extend(take_turns(&organism, &etcd, &organism_options, all_awake).await?);
     }
     let mut rows = rows::beside_etcd(&turns);
     rows.push(rows::peak_memory("appends", &organism.pids()));
     Ok((rows, turns))
 }
 
+/// Measures both systems in turns, for each number of clients. Returns one measurement for each turn.
 async fn take_turns(
     organism: &Organism,
     etcd: &Etcd,
-    own: &Common,
+    organism_options: &Common,
     all_awake: bool,
 ) -> Result<Vec<ComparedRun>, Failure> {
-    let value_bytes = append::command_bytes(own).await?;
+    let value_bytes = append::command_bytes(organism_options).await?;
     let names = organism.names();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut runs = Vec::new();
@@ -304,10 +317,10 @@ async fn take_turns(
         let load = Load { clients, ..TURN };
         for system in TURNS {
             if all_awake {
-                until_witnessed(own).await?;
+                until_witnessed(organism_options).await?;
             }
             let run = if system == REDLATCH {
-                let appends = append::clients(own, clients).await?;
+                let appends = append::clients(organism_options, clients).await?;
                 measure(&load, appends, system, || organism.cpu_seconds(&names)).await?
             } else {
                 let puts = etcd.clients(clients, value_bytes).await?;
@@ -319,6 +332,7 @@ async fn take_turns(
     Ok(runs)
 }
 
+/// A load in which each client starts its next operation as soon as its previous operation has ended.
 fn closed_loop(clients: u16) -> Load {
     Load { clients, rate: None, seconds: 8, warmup: 2 }
 }
@@ -351,11 +365,11 @@ async fn measure<O: Operation>(
     })
 }
 
-/// Waits until the verifiers have cosigned everything in the journal. Otherwise they would continue during the next run
-/// and slow it, also if it measures etcd.
-pub(super) async fn until_witnessed(own: &Common) -> Result<(), Failure> {
+/// Waits until the verifiers have cosigned everything in the journal. Otherwise they would still be cosigning during
+/// the next measurement and slow it down, even if that measurement is of etcd.
+pub(super) async fn until_witnessed(organism_options: &Common) -> Result<(), Failure> {
     let _waiting = waiting_for("the verifiers to cosign the journal");
-    let client = own.client("operator")?;
+    let client = organism_options.client("operator")?;
     let size = client.signed_status().await?.record().tree_size;
     let begun = Monotonic::now();
     loop {
@@ -374,9 +388,9 @@ pub(super) async fn until_witnessed(own: &Common) -> Result<(), Failure> {
     }
 }
 
-/// A decision of the verifiers, compared with the work that no rule lets it avoid.
-async fn decision_latency(own: &Common) -> Result<ComparedRow, Failure> {
-    let times = decide::measure(&closed_loop(1), own).await?;
+/// Compares the time of a decision with the time of its unavoidable work: cryptography, syncs and journal entries.
+async fn decision_latency(organism_options: &Common) -> Result<ComparedRow, Failure> {
+    let times = decide::measure(&closed_loop(1), organism_options).await?;
     Ok(row(
         "quorum decision p50, freeze to COMMIT",
         " ms",
@@ -386,9 +400,10 @@ async fn decision_latency(own: &Common) -> Result<ComparedRow, Failure> {
     ))
 }
 
-/// Decisions of many clients, compared with the number for which this machine could do the cryptography alone.
-async fn decision_throughput(own: &Common) -> Result<ComparedRow, Failure> {
-    let times = decide::measure(&closed_loop(DECIDING_CLIENTS), own).await?;
+/// Compares the decisions per second of many clients with the rate that this machine would reach if a decision
+/// consisted only of its cryptography.
+async fn decision_throughput(organism_options: &Common) -> Result<ComparedRow, Failure> {
+    let times = decide::measure(&closed_loop(DECIDING_CLIENTS), organism_options).await?;
     let cores = std::thread::available_parallelism().map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
     Ok(row(
         format!("quorum decisions per second, {DECIDING_CLIENTS} clients"),

@@ -5,10 +5,11 @@
 //!      └───────────────────────────────── measured ──────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Every intent lands the same real commit on another branch, so each verifier judges it again. No one pushes the
-//! branches. A committed landing that its gate never claims frees its branch after a minute.
+//! Every intent proposes the same real commit for a new branch, so each verifier judges the commit again. The landings
+//! are never carried out. The git gate never claims them, so the journal frees each branch a minute after COMMIT.
 //!
-//! The same run measures what a decision is made of. The ratio says how much longer a decision takes than these parts.
+//! Afterwards the benchmark times the *parts* of a decision separately: cryptography, syncs and journal entries. The
+//! reported ratio says how much longer a decision takes than the sum of these parts.
 
 pub(super) mod candidate;
 mod cryptography;
@@ -60,6 +61,7 @@ pub(super) async fn run(arguments: &Decide, common: &Common) -> Done {
     }
     let times = measure(load, common).await?;
     output::print(common.output, &times, text)?;
+    // The exit code is 1 if no decision was measured.
     Ok(u8::from(times.decisions.0 == 0))
 }
 
@@ -127,20 +129,20 @@ fn text(answer: &DecisionTimes) -> String {
 /// What all clients share.
 struct Context {
     signer: Signer,
-    /// The landing on a first branch. The clients change only the branch.
+    /// The template of all proposals. For each intent, a client changes only the branch.
     proposal: ProposalV1,
     candidate: Candidate,
     stamp: Stamp,
     deadline: Duration,
     decisions: Follower<IntentDigest>,
-    /// The first intent that was decided.
+    /// The first intent that was decided. It is the sample on which the parts of a decision are measured.
     decided: OnceLock<IntentDigest>,
 }
 
 /// Creates clients that get intents decided. They share a commit that the verifiers approve.
 ///
 /// # Errors
-/// [`Failure`] if this is no development organism, or if it cannot land the commit.
+/// [`Failure`] if this is not a development organism, or if it cannot land the commit.
 pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideClient>, Failure> {
     let client = common.current_client("agent").await?;
     let (signer, in_force) = client.signer().await?;
@@ -165,11 +167,11 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
         decisions: Follower::start(&client.nodes, tree_size, decision),
         decided: OnceLock::new(),
     });
-    let client = |nodes| DecideClient { nodes, context: Arc::clone(&context) };
-    Ok(connections.into_iter().map(client).collect())
+    let new_client = |nodes| DecideClient { nodes, context: Arc::clone(&context) };
+    Ok(connections.into_iter().map(new_client).collect())
 }
 
-/// The intent whose decision ends with this event.
+/// If this event commits or aborts an intent, returns the intent and that outcome.
 fn decision(event: &Event) -> Option<(IntentDigest, Outcome)> {
     match event {
         Event::Committed(marker) => Some((marker.intent_digest, Ok(()))),
@@ -190,7 +192,7 @@ impl Operation for DecideClient {
         let outcome = self.wait_for_commit(intent).await;
         match &outcome {
             Ok(()) => {
-                // Fails for every intent after the first one.
+                // Only the first decided intent is kept. `set` fails for all later intents, which is fine.
                 let _ = self.context.decided.set(intent);
             }
             Err(_) => self.withdraw(intent).await,
@@ -231,7 +233,7 @@ impl DecideClient {
             if let Some(outcome) = decisions.wait(&intent, PROGRESS_INTERVAL).await {
                 return outcome.map_err(str::to_owned);
             }
-            // A ballot without a decision leaves nothing in the journal.
+            // A ballot that ends without a decision leaves nothing in the journal, so ask the nodes about the ballot.
             if let Ok(progress) = self.nodes.progress(intent, PROGRESS_INTERVAL).await
                 && progress.over
             {
@@ -241,7 +243,7 @@ impl DecideClient {
         Err("timeout".to_owned())
     }
 
-    /// Withdraws an intent, so that its ballot does not go on during the next ones.
+    /// Withdraws an intent, so that its ballot does not continue and slow down the ballots of later intents.
     async fn withdraw(&self, intent_digest: IntentDigest) {
         let request = Request::unrepeatable();
         let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };

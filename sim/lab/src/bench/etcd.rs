@@ -1,4 +1,5 @@
-//! Three members of etcd on this machine, and clients that put values, for `redlatch bench --beside etcd`.
+//! Starts an etcd cluster of three members on this machine, and clients that put values into it, for
+//! `redlatch bench --beside etcd`. The setup matches that of redlatch, so that the comparison is fair:
 //!
 //! ```text
 //!   redlatch   client ══ TLS, one connection each ══▶ leader ══ TLS ══▶ two followers, fsync
@@ -6,9 +7,9 @@
 //! ```
 //!
 //! The members sync each entry to disk before they answer, as etcd does by default. Their certificates come from
-//! the organism's authority, and their data is beside the organism's.
+//! the organism's certificate authority, and their data folders are next to the organism's folder.
 //!
-//! The messages are the parts of etcd's public API that the benchmark needs.
+//! The protobuf messages in this file declare only those parts of etcd's public API that the benchmark needs.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -58,7 +59,7 @@ struct PutRequest {
     value: Vec<u8>,
 }
 
-/// An answer or a question of which no field is needed.
+/// A request without fields, or a response whose fields the benchmark ignores.
 #[derive(Clone, PartialEq, Message)]
 struct Nothing {}
 
@@ -72,13 +73,13 @@ struct ResponseHeader {
 struct StatusResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
-    /// Id of the leader, or 0 if this member knows none.
+    /// Id of the leader, or 0 if this member knows no leader.
     #[prost(uint64, tag = "4")]
     leader: u64,
 }
 
-/// Three members that this command has started. Dropping them stops all. The organism's temporary folder contains their
-/// data.
+/// Three members that this command has started. Dropping this value stops them. The organism's temporary folder
+/// contains their data.
 pub(super) struct Etcd {
     members: Vec<Member>,
     dialer: Dialer,
@@ -125,6 +126,7 @@ impl Etcd {
     /// # Errors
     /// [`Failure`] if a member does not start, or if they elect no leader in time.
     pub(super) async fn start(organism: &Organism) -> Result<Etcd, Failure> {
+        // Try again if another program has taken one of the chosen ports.
         let mut starts = 1;
         loop {
             let folder = organism.folder().with_file_name(format!("{PROGRAM}{starts}"));
@@ -173,7 +175,7 @@ impl Etcd {
         while self.leader().await?.is_none() {
             for member in &mut self.members {
                 if let Some(failure) = member.child.failure(&member.identity.name) {
-                    // The hint names a log, which is deleted with the folder.
+                    // Remove the hint, because it points to a log that is deleted with the temporary folder.
                     return Err(Failure { hint: None, ..failure });
                 }
             }
@@ -185,7 +187,7 @@ impl Etcd {
         Ok(())
     }
 
-    /// The member that leads, as it says itself.
+    /// Returns the member that reports itself as the leader, if any member does.
     async fn leader(&self) -> Result<Option<&Member>, Failure> {
         for member in &self.members {
             let mut grpc = self.connection(member)?;
@@ -297,7 +299,7 @@ fn command(place: &Place, all: &[Place], authority: &Path) -> Command {
 /// Puts values under new keys.
 pub(super) struct PutClient {
     grpc: Grpc<LinkChannel>,
-    /// Begins all of its keys.
+    /// The random prefix of all keys that this client puts.
     name: String,
     puts: u64,
     value: Vec<u8>,

@@ -1,4 +1,5 @@
-//! Measures `redlatch journal verify` on an export of an organism's journal.
+//! Measures `redlatch journal verify` on an export of an organism's journal. `redlatch bench growth` does this at each
+//! size of the journal.
 //!
 //! ```text
 //!   nodes ══▶ journal export ─▶ folder ─▶ journal verify, a process of its own ─▶ leaves per second, most memory
@@ -25,7 +26,7 @@ const VERIFY: &str = "redlatch journal verify";
 pub(super) struct Verification {
     pub(super) leaves: u64,
     pub(super) leaves_per_second: u64,
-    /// The most memory that it had in RAM.
+    /// The highest resident memory of the process, among the readings taken while it ran.
     pub(super) memory_bytes: u64,
 }
 
@@ -45,6 +46,7 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     let pid = process.id().unwrap_or(0);
     let mut ended = pin!(process.wait_with_output());
     let mut memory_bytes = 0;
+    // Wait for the process to end, and read its memory after each timeout.
     let output = loop {
         match world::timeout(READ_INTERVAL, ended.as_mut()).await {
             Ok(output) => break output.map_err(|error| cannot_run(&error))?,

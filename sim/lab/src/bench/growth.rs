@@ -1,11 +1,12 @@
-//! `redlatch bench growth`: measures an organism of its own while the journal grows.
+//! `redlatch bench growth`: starts a temporary organism, and measures it while its journal grows.
 //!
 //! ```text
 //!   256 clients write actions ─▶ 10,000 ─▶ measure ─▶ 100,000 ─▶ measure ─▶ 1,000,000 ─▶ measure ─▶ table, curves
 //! ```
 //!
-//! Each action is an intent that is frozen and then withdrawn. It is finished: the journal keeps it on disk, and nothing
-//! needs it any more. So only the disk space may grow.
+//! Each action is an intent that is frozen and then withdrawn. Such an action is *finished*: the journal keeps it on
+//! disk, but nothing needs it any more. So only the disk space should grow with the number of actions, and not the
+//! memory or the latencies.
 
 mod count;
 
@@ -30,7 +31,7 @@ use super::organism::Organism;
 use super::svg::{self, Curve};
 use super::{append, export, leader, median, ms};
 
-/// Finished actions at the first measurement. Each further one has ten times as many.
+/// Finished actions at the first measurement. Each further measurement has ten times as many.
 const FIRST_ACTIONS: u64 = 10_000;
 /// Clients that write the actions.
 const WRITERS: u16 = 256;
@@ -43,7 +44,7 @@ const FEW_CLIENTS: u16 = 4;
 /// Receipts that are fetched for each measurement.
 const RECEIPTS: usize = 101;
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Begins the log record of a node that has stored a snapshot (`raft/src/tasks/exchange.rs`).
+/// The start of the message that a node logs when it has stored a snapshot (`raft/src/tasks/exchange.rs`).
 const SNAPSHOT_RECORD: &str = "stored a snapshot";
 
 #[derive(Args)]
@@ -83,7 +84,7 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
         output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
         return Ok(0);
     }
-    // Check the file first, because the measurement takes many minutes.
+    // Check the picture's destination first, because the measurement takes many minutes.
     let picture = arguments.out.as_deref().map(output::destination);
     let picture = picture.transpose()?;
     let mut measuring = Measuring::start(&Shape::for_benchmarks()?, common).await?;
@@ -127,10 +128,12 @@ impl Measuring {
         let mut written = 0;
         let mut seconds = FIRST_WRITE_S;
         while written < wanted {
-            let measured = self.append(WRITERS, (0, seconds), "write").await?;
+            let warmup = 0;
+            let measured = self.append(WRITERS, (warmup, seconds), "write").await?;
             // Each action takes two appends: the freeze and the withdrawal.
             let actions = measured.latencies.len() / 2;
             written += actions;
+            // Estimate from the speed so far how long the next run must be to write the remaining actions.
             let per_second = (actions / u64::from(seconds)).max(1);
             let missing_s = wanted.saturating_sub(written) / per_second + 1;
             seconds = u32::try_from(missing_s).map_or(WRITE_S_MAX, |it| it.min(WRITE_S_MAX));
@@ -138,7 +141,8 @@ impl Measuring {
         Ok(written)
     }
 
-    /// Appends for some seconds after a warm-up.
+    /// Lets `clients` clients append for `warmup` seconds, and then measures them for `seconds`. Fails if no append
+    /// succeeds.
     async fn append(
         &self,
         clients: u16,
@@ -161,13 +165,15 @@ impl Measuring {
     async fn measure(&mut self, actions: u64) -> Result<GrowthPoint, Failure> {
         let memory = self.organism.resident_bytes(self.running);
         let disk = self.organism.disk_bytes(self.running);
-        let disk = disk.saturating_sub(self.disk_before) / actions.max(1);
-        let commits = self.append(FEW_CLIENTS, (2, 10), "commit").await?;
+        let disk_per_action = disk.saturating_sub(self.disk_before) / actions.max(1);
+        let warmup = 2;
+        let seconds = 10;
+        let commits = self.append(FEW_CLIENTS, (warmup, seconds), "commit").await?;
         let proof = self.receipt_time().await?;
         self.organism.kill(self.restarted).await?;
         let restart = self.organism.restart(self.restarted).await?;
         let verified = export::verify(&self.organism).await?;
-        // Without the log, only the snapshot is missing in the answer.
+        // If the log is missing or shows no snapshot, the answer only lacks the figures about the snapshot.
         let snapshot = last_snapshot(&self.organism.log(self.running));
         Ok(GrowthPoint {
             actions: Decimal(actions),
@@ -177,7 +183,7 @@ impl Measuring {
             snapshot_bytes: snapshot.map(|(bytes, _)| Decimal(bytes)),
             snapshot_ms: snapshot.map(|(_, elapsed)| ms(elapsed)),
             proof_ms: ms(proof),
-            disk_bytes_per_action: Decimal(disk),
+            disk_bytes_per_action: Decimal(disk_per_action),
             verified_leaves: Decimal(verified.leaves),
             verified_per_second: Decimal(verified.leaves_per_second),
             verify_memory_bytes: Decimal(verified.memory_bytes),
@@ -199,15 +205,15 @@ impl Measuring {
     }
 }
 
-/// Size of the last snapshot in a node's log, and the time that it took.
+/// Size of the last snapshot in a node's log in bytes, and the time that the node needed to store it.
 fn last_snapshot(log: &str) -> Option<(u64, Duration)> {
     let record = super::log::records(log, SNAPSHOT_RECORD).next_back()?;
     Some((record.number("bytes")?, Duration::from_micros(record.number("microseconds")?)))
 }
 
-/// A size in units of 1024 bytes.
+/// Converts bytes to whole KiB.
 fn kib(bytes: Decimal) -> f64 {
-    // 2^32 of these units are far more than any value here.
+    // All sizes here are far below 2^32 KiB, so they fit into a `u32`.
     f64::from(u32::try_from(bytes.0 / 1024).unwrap_or(u32::MAX))
 }
 

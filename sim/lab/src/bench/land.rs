@@ -5,9 +5,11 @@
 //! ```
 //!
 //! Each landing creates another branch at the same commit. The gate has the commit and its receipt from the setup, so a
-//! landing does not upload them again. It includes the start of the process `redlatch`, and of git.
+//! landing does not upload them again. The measured time includes starting the processes `redlatch` and git.
 //!
-//! If the gate has no service, the benchmark starts one, unless it has more clients than the queue takes from one agent.
+//! The git gate's service, `gate watch`, *carries* the landing queue: it takes each request through its steps. If that
+//! service does not run, the benchmark starts it. The exceptions are a feature level without the queue, and a run with
+//! more clients than the queue accepts requests from one agent.
 
 use std::sync::Arc;
 
@@ -44,7 +46,8 @@ pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
     if let Some(service) = service {
         drop(service);
         // Wait until the leader knows that the service has ended. Otherwise the next landing would wait for it.
-        project::until_carried(&client, false).await?;
+        let is_carried = false;
+        project::until_carried(&client, is_carried).await?;
     }
     load::report("land", load, &measured, common)
 }

@@ -1,4 +1,5 @@
-//! The load generator: closed and open loop, warm-up, latencies, errors by kind, progress.
+//! The load generator of the benchmarks. It lets many clients repeat an operation, records the latencies, counts the
+//! errors by kind, and shows the progress. It has two modes:
 //!
 //! ```text
 //!   closed loop    client ─ operation ─▶ operation ─▶ …           as fast as the answers come
@@ -25,7 +26,7 @@ use redlatch_terminal::{Common, Done, output};
 
 /// Longest latency that is measured, in microseconds.
 const MICROS_MAX: u64 = 120_000_000;
-/// Planned operations per second. The upper limit is far above what one machine can do.
+/// The valid values of `--rate`, in operations per second. The upper limit is far above what one machine can do.
 const RATES: std::ops::RangeInclusive<f64> = 0.01..=1_000_000.0;
 /// How often a client lets other tasks run, even if its operation never waits.
 const YIELD_INTERVAL: Duration = Duration::from_millis(50);
@@ -106,7 +107,8 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| format!("expected a number from {} to {}", RATES.start(), RATES.end()))
 }
 
-/// Repeats the operation of every client at once. `label` names the operation in the progress line.
+/// Runs all clients concurrently until the load's time is over. Each element of `operations` is one client. `label`
+/// names the operation in the progress line.
 ///
 /// # Errors
 /// [`Failure`] if a client panics. A failed operation is counted and is not an error here.
@@ -179,7 +181,8 @@ fn text(report: &Bench) -> String {
     output::lines(&pairs)
 }
 
-/// A percentile for people. With fewer than `needed` operations, it is the longest latency, and the text says so.
+/// Formats a percentile. If fewer than `needed` operations were measured, the percentile equals the longest latency,
+/// and the text says so.
 pub(super) fn percentile(ms: f64, operations: Decimal, needed: u64) -> String {
     if operations.0 < needed {
         format!("{ms:.2} ms (the maximum: fewer than {needed} operations)")
@@ -188,13 +191,13 @@ pub(super) fn percentile(ms: f64, operations: Decimal, needed: u64) -> String {
     }
 }
 
-/// The numbers of errors for people.
+/// Formats the number of errors of each kind.
 pub(super) fn error_text(errors: &BTreeMap<String, Decimal>) -> String {
     let kinds = errors.iter().map(|(kind, it)| format!("{kind}: {it}"));
     if errors.is_empty() { "none".to_owned() } else { kinds.collect::<Vec<_>>().join(", ") }
 }
 
-/// One client.
+/// The task of one client: repeats its operation until the run ends, and records each outcome.
 async fn repeat<O: Operation>(mut operation: O, run: Arc<Run>) {
     let mut yielded = Monotonic::now();
     while let Some(start) = run.next_start().await {
@@ -252,10 +255,12 @@ impl Run {
             let now = Monotonic::now();
             if now < planned {
                 world::sleep(planned.since(now)).await;
-                // The timer wakes up to a millisecond late. That is no delay of what is measured.
+                // The timer can wake up to a millisecond late. The measured system has not caused that delay, so the
+                // latency counts from now, and not from the planned start.
                 return Some(Monotonic::now());
             }
             if now < self.until {
+                // All clients were busy at the planned start, so the latency includes the wait.
                 return Some(planned);
             }
             self.record(planned, now, Err(NOT_STARTED.to_owned()));
@@ -277,7 +282,7 @@ impl Run {
     }
 
     fn measured(&self) -> MutexGuard<'_, Measured> {
-        // Every change is complete, so the value is valid even after a panic.
+        // No update leaves the value half changed, so it is valid even if a client has panicked with the lock.
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -297,7 +302,8 @@ impl Plan {
 
 impl Measured {
     fn new(seconds: u32) -> Result<Measured, Failure> {
-        let latencies = Histogram::new_with_bounds(1, MICROS_MAX, 3).map_err(|error| {
+        let significant_digits = 3;
+        let latencies = Histogram::new_with_bounds(1, MICROS_MAX, significant_digits).map_err(|error| {
             let text = format!("cannot create the histogram: {error:?}");
             Failure::new(ExitCode::Error, text)
         })?;
@@ -316,7 +322,7 @@ impl Measured {
         f64::from(operations) / self.seconds
     }
 
-    /// The latency that this share of the operations did not exceed, in milliseconds.
+    /// Returns the latency at `quantile`, in milliseconds. For example, 0.5 gives the median, and 1.0 the maximum.
     pub(super) fn ms(&self, quantile: f64) -> f64 {
         super::ms(Duration::from_micros(self.latencies.value_at_quantile(quantile)))
     }

@@ -1,4 +1,7 @@
-//! Reads the log of a benchmark's own process. A record shows when something happened there, without the delay of a reader.
+//! Reads the logs of the processes that a benchmark has started.
+//!
+//! The timestamp of a log record shows when something happened inside a process. A client that asked the process would
+//! add its own delay to that time.
 
 use std::time::Duration;
 
@@ -8,7 +11,8 @@ use redlatch_base::world::{self, Monotonic};
 /// How long [`Clock::new`] watches the wall clock.
 const CALIBRATION_TIME: Duration = Duration::from_millis(20);
 
-/// The clock of the logs, more exact than the whole milliseconds of [`world::now_unix_ms`].
+/// The wall clock, for comparisons with the timestamps in logs. It is more exact than the whole milliseconds of
+/// [`world::now_unix_ms`].
 pub(super) struct Clock {
     begun: Monotonic,
     begun_since_1970: Duration,
@@ -18,7 +22,8 @@ impl Clock {
     pub(super) fn new() -> Clock {
         let begun = Monotonic::now();
         let mut begun_since_1970 = Duration::ZERO;
-        // Each reading is rounded down. The highest estimate comes from the start of a millisecond.
+        // Estimate the wall-clock time of `begun` many times. Each reading of the wall clock is rounded down, so the
+        // highest estimate is the most exact: its reading was taken right at the start of a millisecond.
         while begun.elapsed() < CALIBRATION_TIME {
             let now = Duration::from_millis(world::now_unix_ms());
             begun_since_1970 = begun_since_1970.max(now.saturating_sub(begun.elapsed()));

@@ -113,12 +113,13 @@ async fn measure(command: &BenchCommand, common: &Common) -> Done {
     }
 }
 
-/// Connections for `count` clients, opened before the measurement. Up to [`CONNECTIONS_MAX`] clients have their own;
-/// more clients share them. Connection by connection, the nodes in `first` take turns as the node that is asked first.
-async fn connections(client: &Client, first: &[String], count: u16) -> Result<Vec<Nodes>, Failure> {
-    let own = (0..count.min(CONNECTIONS_MAX)).map(|_| client.another_connection());
-    let own: Vec<Nodes> = own.collect::<Result<_, _>>()?;
-    let pairs: Vec<(&Nodes, &String)> = own.iter().zip(first.iter().cycle()).collect();
+/// Connections for `count` clients, opened before the measurement. Up to [`CONNECTIONS_MAX`] clients get a
+/// connection each. Further clients share these connections. Each connection prefers one node, which it asks first. The
+/// nodes in `preferred` are assigned to the connections in turn.
+async fn connections(client: &Client, preferred: &[String], count: u16) -> Result<Vec<Nodes>, Failure> {
+    let distinct = (0..count.min(CONNECTIONS_MAX)).map(|_| client.another_connection());
+    let distinct: Vec<Nodes> = distinct.collect::<Result<_, _>>()?;
+    let pairs: Vec<(&Nodes, &String)> = distinct.iter().zip(preferred.iter().cycle()).collect();
     for group in pairs.chunks(HANDSHAKES_MAX) {
         let opened = group.iter().map(|(nodes, name)| {
             nodes.prefer_node(name);
@@ -127,18 +128,18 @@ async fn connections(client: &Client, first: &[String], count: u16) -> Result<Ve
         // Ignore errors: if the node is gone, the first operation finds another one.
         join_all(opened).await;
     }
-    let shared = own.iter().cycle().take(count.into());
+    let shared = distinct.iter().cycle().take(count.into());
     Ok(shared.cloned().collect())
 }
 
-/// The name of the leader, if a node names one.
+/// Asks the nodes for the name of their leader. Returns `None` if no node reports a leader.
 async fn leader(client: &Client) -> Option<String> {
     for member in client.nodes.members() {
-        let shown = client.nodes.cluster(&member.name, NODE_TIMEOUT).await;
-        if let Ok(shown) = shown
-            && !shown.leader.is_empty()
+        let status = client.nodes.cluster(&member.name, NODE_TIMEOUT).await;
+        if let Ok(status) = status
+            && !status.leader.is_empty()
         {
-            return Some(shown.leader);
+            return Some(status.leader);
         }
     }
     None
@@ -148,13 +149,13 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1_000.0
 }
 
-/// The median of these times. The later one of two in the middle.
+/// The median of these times. For an even number of times, this is the longer of the two in the middle.
 fn median(mut times: Vec<Duration>) -> Duration {
     times.sort();
     times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
-/// A number with about three digits. `make docs` writes the documents' numbers the same way.
+/// Formats a number with about three significant digits. `make docs` writes the documents' numbers the same way.
 fn number(value: f64) -> String {
     match value {
         100.0.. => format!("{value:.0}"),
@@ -163,7 +164,7 @@ fn number(value: f64) -> String {
     }
 }
 
-/// The kind of an error, as the answer counts it.
+/// Returns the name under which a benchmark's result counts this error.
 fn kind(error: &CallError) -> String {
     let kind = match error {
         CallError::Unavailable(_) => "unavailable",

@@ -4,8 +4,8 @@
 //!   start ─▶ init ─▶ nine processes ─▶ the verifiers' key ─▶ pause, resume, kill, restart ─▶ drop: stopped and deleted
 //! ```
 //!
-//! The current folder decides which disk is measured. Its agents land below `refs/bench/` by policy, so a benchmark can
-//! freeze intents without starting ballots.
+//! The current folder decides which disk is measured. In the default organism for benchmarks, a policy clause decides
+//! all landings below `refs/bench/`. So a benchmark can freeze intents for these refs without starting ballots.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if a process ends or takes too long.
     pub(super) async fn until_ready(&mut self) -> Result<(), Failure> {
-        // The hint names a log, which is deleted with the folder.
+        // Remove the hint, because it points to a log that is deleted with the temporary folder.
         self.processes.until_ready(READY_TIMEOUT).await.map_err(|it| Failure { hint: None, ..it })
     }
 
@@ -96,7 +96,7 @@ impl Organism {
         Ok(())
     }
 
-    /// The same options, for this organism.
+    /// Returns a copy of the global options `common` that points to this organism, and selects no subject.
     pub(super) fn common(&self, common: &Common) -> Common {
         Common { config: None, dir: Some(self.folder.clone()), subject: None, ..common.clone() }
     }
@@ -111,7 +111,7 @@ impl Organism {
         &self.folder
     }
 
-    /// The log of a process. Empty if it has none.
+    /// The log of a process. Empty if the process or its log does not exist.
     pub(super) fn log(&self, name: &str) -> String {
         self.processes.get(name).and_then(|it| std::fs::read_to_string(it.child.log()).ok()).unwrap_or_default()
     }
@@ -217,7 +217,7 @@ pub(super) async fn until_stopped(benchmark: impl Future<Output = Done>) -> Done
 
 /// Whether a process could not start because another program has taken its port.
 pub(super) fn lost_port(failure: &Failure) -> bool {
-    // As redlatch and etcd say it.
+    // The error messages of both redlatch and etcd contain these words.
     failure.text.contains("already in use")
 }
 
@@ -242,8 +242,8 @@ fn disk_bytes(path: &Path) -> u64 {
     metadata.blocks() * 512 + below
 }
 
-/// Adds `steps` to the niceness of each thread of a process, so the threads keep their order. Linux keeps a niceness for
-/// each thread, and a new thread gets that of its creator.
+/// Adds `steps` to the niceness of each thread of a process, so the threads keep their relative priorities. Linux
+/// stores a niceness for each thread, and a new thread inherits the niceness of the thread that creates it.
 fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let id = thread?.file_name().to_string_lossy().parse().ok();

@@ -4,6 +4,10 @@
 //!   one landing ─▶ all agents race ─▶ gate watch starts ─▶ all agents in the queue ─▶ the same, and a person decides
 //! ```
 //!
+//! The benchmark has four *rounds*. A single landing is the baseline. In the *race*, the git gate's service (`gate
+//! watch`) does not run, so there is no queue, and the agents compete for the branch. The last two rounds use the
+//! queue, first without and then with a person who approves each landing.
+//!
 //! Every agent runs `redlatch land --rebase`. The check only sleeps, so the runners need no processors of their own.
 
 use std::net::Ipv4Addr;
@@ -38,7 +42,7 @@ const SLEEP_SECONDS: u16 = 10;
 const BASELINE: &str = "one landing";
 /// Files of the repository.
 const FILES: u32 = 10;
-/// Pause between two looks of the person at the queue.
+/// How often the simulated person checks the queue for requests to approve.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -52,9 +56,10 @@ pub(super) struct Queue {
     check_seconds: u16,
 }
 
-/// What the landings of one round have taken together.
+/// The total cost of the landings of one round.
 struct Cost {
     seconds: f64,
+    /// How often the check has run.
     runs: f64,
     approvals: f64,
 }
@@ -76,6 +81,7 @@ pub(super) async fn run(arguments: &Queue, common: &Common) -> Done {
 /// The rows of eight agents for `--beside`. Leaves out the baseline's own rows, and approvals where no person decides.
 pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
     let mut rows = all_rows(&Queue { agents: 8, check_seconds: SLEEP_SECONDS }, common).await?;
+    // In a round without persons, the row about approvals has neither a ratio nor a target.
     rows.retain(|it| !it.measure.starts_with(BASELINE) && (it.ratio.is_some() || !it.target.is_empty()));
     Ok(rows)
 }
@@ -84,11 +90,12 @@ async fn all_rows(arguments: &Queue, common: &Common) -> Result<Vec<ComparedRow>
     let agents = &AGENTS[..arguments.agents.into()];
     let team = Team::start(agents, arguments.check_seconds, common).await?;
     team.land("a first landing, which does not count", &agents[..1]).await?;
-    let one = team.land(BASELINE, &agents[..1]).await?;
-    let mut rows = Vec::from(one.rows(BASELINE, 1, &one, [Target::Open; 3]));
+    let baseline = team.land(BASELINE, &agents[..1]).await?;
+    let mut rows = Vec::from(baseline.rows(BASELINE, 1, &baseline, [Target::Open; 3]));
+    // The three targets are for the time, the runs of the check, and the approvals.
     let mut measure = async |how: &str, targets: [Target; 3]| {
         let title = format!("{} landings, {how}", agents.len());
-        rows.extend(team.land(&title, agents).await?.rows(&title, arguments.agents, &one, targets));
+        rows.extend(team.land(&title, agents).await?.rows(&title, arguments.agents, &baseline, targets));
         Ok::<_, Failure>(())
     };
     measure("race", [Target::Open; 3]).await?;
@@ -101,10 +108,18 @@ async fn all_rows(arguments: &Queue, common: &Common) -> Result<Vec<ComparedRow>
 }
 
 impl Cost {
-    fn rows(&self, title: &str, landings: u8, one: &Cost, [time, runs, approvals]: [Target; 3]) -> [ComparedRow; 3] {
+    /// Returns three rows: the time compared with the baseline, the runs of the check per landing, and the approvals
+    /// per landing.
+    fn rows(
+        &self,
+        title: &str,
+        landings: u8,
+        baseline: &Cost,
+        [time, runs, approvals]: [Target; 3],
+    ) -> [ComparedRow; 3] {
         let landings = (f64::from(landings), "landings");
         [
-            row(format!("{title}: time"), " s", self.seconds, (one.seconds, BASELINE), time),
+            row(format!("{title}: time"), " s", self.seconds, (baseline.seconds, BASELINE), time),
             row(format!("{title}: runs of the check"), "", self.runs, landings, runs),
             row(format!("{title}: approvals"), "", self.approvals, landings, approvals),
         ]
@@ -121,7 +136,9 @@ impl Team {
             runners: agents.iter().map(|it| it.replace("agent", "runner")).collect(),
             ..Check::default()
         };
-        let shape = Shape::on_hosts(3, &agents[1..], |_| Ipv4Addr::LOCALHOST.into());
+        // A development organism always has the first agent and the first runner, so only the others are added.
+        let node_count = 3;
+        let shape = Shape::on_hosts(node_count, &agents[1..], |_| Ipv4Addr::LOCALHOST.into());
         let mut organism = Organism::start_as(&shape.with_checks(vec![check.record().map_err(failed)?])).await?;
         let folder = organism.folder();
         project::create_gated(folder, Content::Generated(FILES)).await?;
@@ -158,7 +175,8 @@ impl Team {
         }
         let seconds = begun.elapsed().as_secs_f64();
         let (jobs, reports) = self.jobs_and_reports().await?;
-        // A cancelled run has no report, and a job that two runners take has two.
+        // Take the higher of the two counts, because each can miss runs. A cancelled run has a job but no report. A job
+        // that two runners take has two reports.
         Ok(Cost { seconds, runs: usize::max(jobs - jobs_before, reports - reports_before) as f64, approvals })
     }
 
@@ -172,7 +190,8 @@ impl Team {
         Ok((jobs, self.runners.iter().map(|it| log::records(&self.organism.log(it), CHECK_RECORD).count()).sum()))
     }
 
-    /// Approves each request that waits for persons. Ends only with a failure.
+    /// Approves each request that waits for persons, and counts these in `approvals`. Runs forever, unless a call
+    /// fails.
     async fn approve_all(&self, approvals: &mut f64) -> Result<(), Failure> {
         loop {
             let waiting = self.person.queue().await?.entries.into_iter().filter(|it| it.state == "persons");

@@ -30,13 +30,13 @@ pub(super) async fn run(arguments: &Read, common: &Common) -> Done {
 /// Creates clients that read signed statuses.
 pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<ReadClient>, Failure> {
     let client = common.current_client("agent").await?;
-    // This shows an error before the measurement.
+    // Read one status first, so that an error ends the benchmark before it measures.
     client.signed_status().await?;
     let names: Vec<String> = client.nodes.members().map(|it| it.name.clone()).collect();
     let connections = super::connections(&client, &names, count).await?;
     let deadline = client.deadline();
-    let client = |nodes| ReadClient { nodes, deadline };
-    Ok(connections.into_iter().map(client).collect())
+    let new_client = |nodes| ReadClient { nodes, deadline };
+    Ok(connections.into_iter().map(new_client).collect())
 }
 
 /// Fetches one status after another.

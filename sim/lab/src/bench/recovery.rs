@@ -5,8 +5,9 @@
 //!                                       └──────────────── measured ────────────────────┘
 //! ```
 //!
-//! The followers elect no one before the lease of the killed leader has ended. Then each of them waits for up to one
-//! election timeout. So the sum of the two is the time that the configuration allows.
+//! The followers start no election before the lease of the killed leader has ended. Then each follower waits for up to
+//! one election timeout. So the benchmark compares the measured time with the sum of lease and longest election
+//! timeout.
 
 use std::path::Path;
 use std::time::Duration;
@@ -49,7 +50,8 @@ pub(super) async fn run(arguments: &Recovery, common: &Common) -> Done {
     Ok(0)
 }
 
-/// Compares the times from each kill to the next commit with the longest election timeout of the configuration.
+/// Builds the result from the times between each kill and the next commit. `election_max` is the longest election
+/// timeout of the configuration.
 fn answer(mut times: Vec<Duration>, election_max: Duration) -> RecoveryTimes {
     times.sort();
     let longest = times.last().copied().unwrap_or_default();
@@ -82,10 +84,10 @@ fn text(answer: &RecoveryTimes) -> String {
 /// # Errors
 /// [`Failure`] if there is no next commit in time, or if a node does not start again.
 pub(super) async fn measure(organism: &mut Organism, common: &Common, kills: u32) -> Result<RecoveryTimes, Failure> {
-    let own = organism.common(common);
+    let organism_options = organism.common(common);
     let election_max = election_max(organism.folder())?;
-    let client = own.current_client("agent").await?;
-    let mut clients = append::clients(&own, 1).await?;
+    let client = organism_options.current_client("agent").await?;
+    let mut clients = append::clients(&organism_options, 1).await?;
     let mut times = Vec::new();
     // There is exactly one client.
     for appending in &mut clients {
@@ -120,9 +122,9 @@ async fn leader(client: &Client) -> Result<String, Failure> {
     let until = Monotonic::now().plus(TIMEOUT);
     while Monotonic::now() < until {
         if let Some(name) = super::leader(client).await {
-            // Another node may still name the previous leader.
-            let shown = client.nodes.cluster(&name, NODE_TIMEOUT).await;
-            if shown.is_ok_and(|it| it.role == "leader") {
+            // The node that has answered may still report the previous leader, so ask the named node itself.
+            let status = client.nodes.cluster(&name, NODE_TIMEOUT).await;
+            if status.is_ok_and(|it| it.role == "leader") {
                 return Ok(name);
             }
         }

@@ -5,9 +5,11 @@
 //!      └────────────────────────────── measured ──────────────────────────────┘
 //! ```
 //!
-//! Each RED stops another mission that no intent names, so it stops no work. But every RED stays in force until persons
-//! reset it, and too many of them stop everything. So each run raises few REDs, and each organism allows few runs. This
-//! benchmark resets nothing, because a reset lowers every grant.
+//! Each RED stops a different mission that does not exist, so it stops no real work. But every RED stays in force until
+//! persons reset it, and too many REDs stop everything. So each run raises only a few REDs, and only a few runs are
+//! possible on one organism. This benchmark resets nothing, because a reset lowers every grant.
+//!
+//! A stop is *open* until the actuator has completed it and the journal has recorded the sentinel's acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,9 +34,10 @@ use super::decide::candidate::development_folder;
 use super::decide::follower::{Follower, Outcome};
 use super::load::{self, Load, Operation};
 
-/// Most REDs in force on one organism. With more than 256, sentinel and actuator stop everything.
+/// The benchmark's limit for the REDs in force on one organism. With more than 256, sentinel and actuator stop
+/// everything.
 const IN_FORCE_MAX: usize = 200;
-/// Most REDs of one run. With 127 REDs whose stop is not complete, the sentinel's next RED stops everything.
+/// The maximum number of REDs that one run raises. If 127 stops are open, the sentinel's next RED stops everything.
 const REDS_PER_RUN: u16 = 100;
 /// How long a client waits for the sentinel's answer, and then for the latch.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +62,8 @@ pub(super) async fn run(arguments: &Red, common: &Common) -> Done {
     load::report("red", &load, &measured, common)
 }
 
-/// The same load. If it has no rate, the REDs of the run are spread evenly over its time.
+/// Returns `load` with a fixed rate. If `load` has no rate, chooses the rate that spreads the REDs of one run evenly
+/// over the warm-up and the measurement.
 pub(super) fn spread(load: &Load) -> Load {
     let seconds = f64::from(load.warmup) + f64::from(load.seconds);
     let rate = load.rate.unwrap_or(f64::from(REDS_PER_RUN) / seconds);
@@ -80,9 +84,10 @@ struct Context {
 /// Creates clients that raise REDs, as a safety officer.
 ///
 /// # Errors
-/// [`Failure`] if this is no development organism, if a party does not answer, or if too many REDs are in force.
+/// [`Failure`] if this is not a development organism, if a party does not answer, or if too many REDs are in force.
 pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient>, Failure> {
     let client = common.current_client("operator").await?;
+    // This call only refuses a production organism. The folder is not needed.
     development_folder(common, &client)?;
     let in_force = client.in_force().await?.grounds.len();
     let open = open_stops(&client).await?;
@@ -114,7 +119,8 @@ async fn open_stops(client: &Client) -> Result<usize, Failure> {
     Ok(show::outbox(client).await?.open.iter().filter(|it| it.progress != "closed").count())
 }
 
-/// Waits until the stops of all REDs are complete. Then the logs have their records, and the next run may raise all its REDs.
+/// Waits until no stop is open. Then the logs have the records of all REDs, and open stops do not reduce the number of
+/// REDs that the next run may raise.
 pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
     let client = common.client("operator")?;
     let begun = Monotonic::now();
@@ -128,13 +134,14 @@ pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How many REDs a run may raise if `in_force` are in force and the stops of `open` are not complete.
+/// Returns how many REDs a run may raise. `in_force` is the number of REDs in force, and `open` the number of open
+/// stops.
 fn reds_max(in_force: usize, open: usize) -> usize {
     let room_in_organism = IN_FORCE_MAX.saturating_sub(in_force.max(open));
     room_in_organism.min(usize::from(REDS_PER_RUN).saturating_sub(open))
 }
 
-/// The RED that this event latches.
+/// If this event latches a RED, returns the RED's number with a successful outcome.
 fn latch(event: &Event) -> Option<(OutboxEpoch, Outcome)> {
     match event {
         Event::RedLatched(receipt, ..) => Some((receipt.sentinel_outbox_epoch, Ok(()))),
@@ -158,7 +165,7 @@ impl RedClient {
     /// Signs and sends an order, and waits for its latch. Returns the number of its RED.
     pub(super) async fn raise(&mut self) -> Result<OutboxEpoch, String> {
         if self.context.tries.fetch_add(1, Ordering::Relaxed) >= self.context.reds_max {
-            // Without a pause, a closed loop would only count this error.
+            // Pause, because a client in a closed loop would otherwise spin and record this error over and over.
             world::sleep(EXHAUSTED_PAUSE).await;
             return Err("reds_used_up".to_owned());
         }

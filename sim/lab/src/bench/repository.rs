@@ -5,8 +5,11 @@
 //!                      └─ git push ──────▶ plain repository, which syncs like the gated one
 //! ```
 //!
-//! Each commit changes one file. Both commands run as a user types them, one after the other, and the medians count.
-//! The gate's service carries the landings.
+//! Each commit changes one file. Both commands run as a user types them, one after the other, and the rows show
+//! the medians of several such *rounds*. The git gate's service carries out the landings.
+//!
+//! The *empty check* is a check that only prints `ok`, so its time is the overhead of the runner. The benchmark then
+//! measures landings again after many landings, and in a repository with many files.
 
 pub(super) mod project;
 
@@ -23,20 +26,21 @@ use super::beside::rows::{Target, peak_memory, row, table};
 use super::{median, ms};
 use project::{Content, Project};
 
-/// Files of the generated repository with which the others are compared.
+/// The number of files in the default repository. Its landings are the baseline for the later rows.
 const FEW_FILES: u32 = 1_000;
 
-/// Measured landings or checks of one row. One more runs before them and fills the caches.
+/// The number of measured rounds for one row. An extra round runs first to fill the caches.
 const ROUNDS: u16 = 15;
 
 /// Files of the large repository, and commits of the long rebase.
 const MANY_FILES: u32 = 50_000;
 const REBASED_COMMITS: u32 = 1_000;
 
-/// Measured landings of these two rows, which take seconds each.
+/// The number of measured rounds for the large repository and for the long rebase, where each landing takes seconds.
 const SLOW_ROUNDS: u16 = 3;
 
-/// Landings of one day. `gate watch` removes the evidence of earlier days.
+/// The landings of one simulated day. After each day, the benchmark removes the evidence of earlier days, as `gate
+/// watch` would.
 const LANDINGS_PER_DAY: u32 = 100;
 
 #[derive(Args)]
@@ -55,7 +59,7 @@ pub(super) struct Repository {
     rounds: u16,
 }
 
-/// The median times of a command of redlatch, and of the command of git beside it.
+/// The median times of a command of redlatch, and of the git command with which it is compared, in milliseconds.
 #[derive(Clone, Copy)]
 struct Times {
     own: f64,
@@ -64,9 +68,11 @@ struct Times {
 
 pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
     let mut project = start(arguments.source.as_deref(), common).await?;
-    let (first, mut rows) = first_rows(&mut project, arguments.rounds).await?;
-    let rows_against_first = |measure: String, times: Times| {
-        let reference = (first.own / first.git, "the first row");
+    let (baseline, mut rows) = first_rows(&mut project, arguments.rounds).await?;
+    // Each later measurement gives two rows: its time compared with `git push`, and that ratio compared with the same
+    // ratio of the baseline.
+    let rows_against_baseline = |measure: String, times: Times| {
+        let reference = (baseline.own / baseline.git, "the first row");
         [
             row(format!("{measure}, p50"), " ms", times.own, (times.git, "git push"), Target::Open),
             row(measure, " × git push", times.own / times.git, reference, Target::AtMost(1.3)),
@@ -82,19 +88,19 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         }
         project.wait_for_archives().await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        rows.extend(rows_against_first(format!("landing after {} landings", arguments.landings), times));
+        rows.extend(rows_against_baseline(format!("landing after {} landings", arguments.landings), times));
     }
     drop(project);
     if arguments.files > 0 {
         let mut project = Project::start(Content::Generated(arguments.files), common).await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
-        rows.extend(rows_against_first(format!("landing with {} files", arguments.files), times));
+        rows.extend(rows_against_baseline(format!("landing with {} files", arguments.files), times));
     }
     output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
     Ok(0)
 }
 
-/// The rows that take less than a minute.
+/// Measures the part `landings` of `--beside`. It has only the rows that take less than a minute to measure.
 pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
     let mut project = start(source, common).await?;
     let (_, mut rows) = first_rows(&mut project, ROUNDS).await?;
@@ -105,7 +111,7 @@ pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<C
 /// A landing with the empty check, in a repository with many files.
 pub(super) async fn large_row(common: &Common) -> Result<ComparedRow, Failure> {
     let mut project = Project::start(Content::SmallFiles(MANY_FILES), common).await?;
-    // The verifiers fetch the repository for this landing.
+    // This first landing is not measured, because the verifiers must fetch the whole repository for it.
     project.land_and_push().await?;
     let [times, _] = Times::of_each(SLOW_ROUNDS, async || project.land_checked_and_check_out().await).await?;
     let git = (times.git, "git push and git worktree add");
@@ -124,7 +130,8 @@ async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failur
     Project::start(source.map_or(Content::Generated(FEW_FILES), Content::Copy), common).await
 }
 
-/// The times of a landing, and the rows of landing and check.
+/// Measures a landing with a ready receipt, a landing with the empty check, and that check alone. Returns the times of
+/// the first of these, which are the baseline, and the rows of all three.
 async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<ComparedRow>), Failure> {
     let landing = Times::of(rounds, async || project.land_and_push().await).await?;
     let [checked, check] = Times::of_each(rounds, async || project.land_checked_and_check_out().await).await?;
@@ -143,6 +150,7 @@ async fn first_rows(project: &mut Project, rounds: u16) -> Result<(Times, Vec<Co
 }
 
 impl Times {
+    /// Repeats `round`, which returns the time of redlatch and the time of git. Returns the median of each.
     async fn of(
         rounds: u16,
         mut round: impl AsyncFnMut() -> Result<(Duration, Duration), Failure>,

@@ -1,5 +1,8 @@
 //! Draws small SVG pictures for documents: curves in panels, and a chart of throughput against latency. The pictures have
 //! colours for light and dark pages.
+//!
+//! `redlatch bench growth` draws the panels, one for each curve. `redlatch bench --beside` draws the chart. A *mark* is
+//! the label of one measured point, such as a number of actions or "64 clients".
 
 /// Light colours first, then dark ones.
 const STYLE: &str = r#"svg { font: 12px system-ui, -apple-system, "Segoe UI", "DejaVu Sans", sans-serif; }
@@ -15,12 +18,12 @@ const STYLE: &str = r#"svg { font: 12px system-ui, -apple-system, "Segoe UI", "D
 // All sizes and positions are in pixels.
 const PANEL_WIDTH: f64 = 360.0;
 const PANEL_HEIGHT: f64 = 130.0;
-/// The space beside a curve. Half of a text at its first or last point fits there.
+/// The margin to the left and right of a curve. It has room for half of the label that is centred on an end point.
 const SIDE: f64 = 45.0;
 const TITLE_Y: f64 = 22.0;
 /// The highest point of a curve, from the top of its panel.
 const TOP: f64 = 52.0;
-/// The value 0, from the top of the panel.
+/// The position of the value 0, from the top of the panel.
 const BOTTOM: f64 = 104.0;
 /// From a point up to its text.
 const VALUE_GAP: f64 = 8.0;
@@ -51,7 +54,8 @@ pub(super) struct Curve {
     pub(super) values: Vec<Option<f64>>,
 }
 
-/// Draws the curves, two in a row. `axis` says what the marks are.
+/// Draws each curve in a panel, two panels in a row. `axis` is the caption of the horizontal axis, and `marks` are the
+/// labels along it.
 pub(super) fn draw(axis: &str, marks: &[String], curves: &[Curve]) -> String {
     let mut panels = String::new();
     let mut height = 0.0;
@@ -87,7 +91,8 @@ pub(super) fn throughput_and_latency(marks: &[String], both: &[Series; 2]) -> St
     }
     for ((mark, &(own_rate, own_ms)), &(other_rate, other_ms)) in marks.iter().zip(&both[0].points).zip(&both[1].points)
     {
-        // The lines rise to the right, so there is room above and to the left of both points.
+        // Both systems share one label for each mark. The lines rise to the right, so there is room for the label above
+        // and to the left of both points.
         let (x, y) = scale.place((own_rate.min(other_rate), own_ms.max(other_ms)));
         chart += &text("value", "end", (x - BASELINE, y - VALUE_GAP), mark);
     }
@@ -115,6 +120,7 @@ impl Scale {
         }
     }
 
+    /// Converts a throughput and a latency to a position in pixels.
     fn place(&self, (rate, ms): (f64, f64)) -> (f64, f64) {
         let height = (ms / self.ms_min).max(1.0).log(self.ms_max / self.ms_min);
         (PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * rate / self.rate_max, PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * height)

@@ -13,7 +13,7 @@ pub(super) fn cpu_seconds(pids: &[u32]) -> f64 {
     ticks.sum::<f64>() / TICKS_PER_SECOND
 }
 
-/// The sum of the most memory that each of these processes and of their running programs has had in RAM.
+/// Adds up the peak resident memory of these processes and of their running descendants, in MiB.
 pub(super) fn peak_mebibytes(pids: &[u32]) -> f64 {
     let peaks = with_descendants(pids, &parents()).into_iter().map(|it| kibibytes(it, "VmHWM:"));
     peaks.sum::<u64>() as f64 / 1024.0
@@ -45,7 +45,7 @@ fn with_descendants(pids: &[u32], parents: &BTreeMap<u32, u32>) -> Vec<u32> {
     found
 }
 
-/// The parent of each process.
+/// Maps the id of each process on this machine to the id of its parent.
 fn parents() -> BTreeMap<u32, u32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|it| it.file_name().to_str()?.parse().ok());
@@ -62,13 +62,14 @@ fn fields(stat: &str) -> impl Iterator<Item = &str> {
     stat.rsplit_once(')').unwrap_or_default().1.split_whitespace()
 }
 
+/// Reads the size in the line `key` of a process's `status` file. Returns 0 if the line is missing.
 fn kibibytes(pid: u32, key: &str) -> u64 {
     let status = read(pid, "status");
     let line = status.lines().find_map(|it| it.strip_prefix(key));
     line.and_then(|it| it.split_whitespace().next()?.parse().ok()).unwrap_or(0)
 }
 
-/// Empty if the process has ended.
+/// Reads a file in the process's folder of `/proc`. Returns an empty string if the process has ended.
 fn read(pid: u32, file: &str) -> String {
     std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default()
 }

@@ -4,8 +4,9 @@
 //!   nodes ─▶ one receipt, one trust policy ─▶ each client checks them again and again, without any network
 //! ```
 //!
-//! One check does what `redlatch receipt verify` does after it has read its files: it parses the receipt, checks the
-//! signatures under the tree head, and the path from the leaf to the head. The clients compute on all processors.
+//! One check does what `redlatch receipt verify` does after it has read its files: it parses the receipt, verifies the
+//! signatures of the journal's head, and checks the Merkle path from the leaf to that head. The clients run in parallel
+//! on all processors.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! An agent that lands commits on one branch, with the commands that a user types.
+//! A simulated agent of `redlatch chaos`. It lands commits on one branch, with the commands that a user types, and
+//! writes the outcome of each attempt to the run's record.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -18,20 +19,22 @@ use super::system::{self, failed};
 
 const AUTHOR: [&str; 4] = ["-c", "user.name=redlatch chaos", "-c", "user.email=chaos@localhost"];
 
-/// The words with which a command of this tool begins, up to the options that say who acts.
+/// The beginning of a command line that runs `redlatch` as one subject. It includes the program and the options that
+/// select the subject, such as `--dir` and `--as`. The subcommand follows it.
 pub(super) type Caller = Vec<OsString>;
 
 pub(super) struct Agent {
     pub(super) caller: Caller,
-    /// Who attests each commit.
+    /// The runner that signs a gate receipt for each commit. With `None`, the agent lands without such evidence.
     pub(super) runner: Option<Caller>,
     /// The full name of the branch.
     pub(super) branch: String,
     /// The file that each commit changes. `None`: the commits are empty.
     pub(super) file: Option<&'static str>,
-    /// From where the agent reads the branch.
+    /// The path or URL of the repository from which the agent reads the branch.
     pub(super) source: String,
-    /// The options of `land` that name the gated repository.
+    /// The options of `land` that identify the gated repository: `--repo` with its address, and optionally
+    /// `--repository` with its name.
     pub(super) destination: Vec<String>,
     /// An empty folder of the agent's own.
     pub(super) folder: PathBuf,
@@ -47,7 +50,7 @@ impl Agent {
         Ok(self)
     }
 
-    /// Tries to land a new commit with these further options, and notes the answer.
+    /// Tries to land a new commit with these further options, and records the outcome.
     pub(super) async fn attempt(&self, log: &Log, options: &[&str]) {
         let begun = log.now();
         let told = self.land(options).await.map_err(|it| it.text);
@@ -60,6 +63,7 @@ impl Agent {
         let _ = world::timeout(pause, self.wake.notified()).await;
     }
 
+    /// Makes a commit and lands it. Returns the landing's intent, and the position of its COMMIT in the journal.
     async fn land(&self, options: &[&str]) -> Result<(IntentDigest, u64), Failure> {
         let source = self.source.clone();
         let branch = self.branch.clone();
@@ -75,7 +79,7 @@ impl Agent {
             let mut attest = command(runner);
             attest.args(["gate", "attest", "--commit", &commit, "--command", "echo chaos"]);
             attest.arg("--repo").arg(&self.folder).arg("--out").arg(&receipt);
-            // The runner needs the repository's name, and not its address.
+            // Skip `--repo` and the address, because the runner needs only the repository's name.
             attest.args(self.destination.iter().skip(2));
             system::succeed(&mut attest).await?;
             land.arg("--evidence").arg(receipt);
@@ -96,7 +100,8 @@ pub(super) fn command(caller: &Caller) -> Command {
     command
 }
 
-/// Makes a commit on the head of the branch.
+/// Makes a commit on top of the branch's head in `source`, or a root commit if the branch does not exist. Returns the
+/// commit's id.
 fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Result<String, Failure> {
     let head = head(git, source, branch)?;
     let message = format!("Chaos {}", random());
@@ -119,7 +124,7 @@ fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Resu
     Ok(git.line(&arguments)?)
 }
 
-/// The commit of a branch. Empty if the branch does not exist.
+/// Returns the id of the branch's head in `source`. The id is empty if the branch does not exist.
 pub(super) fn head(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
     let listed = git.for_remote().run(&["ls-remote", "--end-of-options", source, branch])?;
     let listed = String::from_utf8_lossy(&listed);

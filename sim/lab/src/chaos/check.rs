@@ -1,7 +1,12 @@
-//! The checker: compares what clients were told, the journals of the nodes, and the branches. Pure.
+//! Checks after a chaos run whether redlatch has kept its *promises*, which `PROMISES` lists.
 //!
-//! Two events have an order only if the observer has seen the end of one before the beginning of the other. So a slow
-//! observer misses a violation at worst, and never invents one.
+//! Each check compares the answers that clients have received, the journals of the nodes, and the moves of the
+//! branches.
+//! It reads only the run's record, and does no I/O. A *case* is one thing that a check has examined, and a *finding*
+//! describes a violation.
+//!
+//! One event counts as earlier than another only if the observer has seen its end before the beginning of the other. So
+//! a slow observer may miss a violation, but never reports a false one.
 
 mod journal;
 #[cfg(test)]
@@ -24,7 +29,7 @@ pub(super) struct Promise {
     pub(super) check: fn(&Record, &Journal) -> Checked,
 }
 
-/// How many cases a check has looked at, and what contradicts the promise.
+/// The result of a check: the number of cases, and the findings.
 pub(super) type Checked = (usize, Vec<String>);
 
 pub(super) const PROMISES: [Promise; 9] = [
@@ -78,16 +83,17 @@ fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
     }
     let differs = |(position, event): &(&u64, &Event)| journal.events.get(position) != Some(event);
     for (node, events) in &record.journals {
-        let first = events.iter().find(differs);
-        findings.extend(first.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
+        let first_difference = events.iter().find(differs);
+        findings.extend(first_difference.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
     }
     let end = journal.events.last_key_value().map_or(0, |(at, _)| at + 1);
-    // Leaves that arrived while the journals were read are not in them.
+    // Each leaf that a node has shown during the run must be in the final journal. The exceptions are leaves that were
+    // appended while the final journals were being read.
     let seen = record.leaves.range(..end.max(record.awaited)).map(|(position, (_, event))| (position, event));
     let lost = seen.clone().find(differs);
     findings.extend(lost.map(|(at, it)| format!("the leaf {} at {at} was shown, and is gone", it.word())));
-    let told = record.attempts.iter().filter_map(|it| Some((&it.branch, it.told.clone().ok()?)));
-    for (branch, (intent, position)) in told.clone() {
+    let acknowledged = record.attempts.iter().filter_map(|it| Some((&it.branch, it.told.clone().ok()?)));
+    for (branch, (intent, position)) in acknowledged.clone() {
         let landing = journal.landings.get(&intent);
         if landing.and_then(|it| it.committed) != Some(position) {
             findings.push(format!("the landing {intent} was acknowledged at {position}, and has no COMMIT there"));
@@ -104,7 +110,7 @@ fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
     if !record.is_interrupted {
         findings.extend(unlatched.map(|it| format!("RED {} was accepted, and is not latched", it.number)));
     }
-    (seen.count() + told.count() + answers.count() + record.reds.len(), findings)
+    (seen.count() + acknowledged.count() + answers.count() + record.reds.len(), findings)
 }
 
 fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
@@ -112,6 +118,8 @@ fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
     (journal.latches.len(), finding.into_iter().collect())
 }
 
+/// Finds each claimed landing that a later latch covers. Its ref may still move, but only within the git gate's
+/// freshness limit after that latch.
 fn late_moves(record: &Record, journal: &Journal) -> Checked {
     let mut cases = 0;
     let mut findings = Vec::new();
@@ -119,16 +127,17 @@ fn late_moves(record: &Record, journal: &Journal) -> Checked {
         let Some(claimed) = landing.claimed else {
             continue;
         };
-        let mut later = journal.latches.range(claimed..);
-        let latch = later.find(|(_, scopes)| !scopes.is_disjoint(&landing.scopes));
-        let Some((latched, _)) = latch.and_then(|(at, _)| record.leaves.get(at)) else {
+        let mut later_latches = journal.latches.range(claimed..);
+        let latch = later_latches.find(|(_, scopes)| !scopes.is_disjoint(&landing.scopes));
+        let Some((latched_at, _)) = latch.and_then(|(at, _)| record.leaves.get(at)) else {
             continue;
         };
         let moved = journal.move_of(record, landing);
-        // A ref that had moved before the latch is no case.
-        cases += usize::from(moved.is_none_or(|it| it.before > *latched));
-        if let Some(moved) = moved.filter(|it| it.after > latched + record.freshness) {
-            findings.push(format!("{} moved at least {} ms after a latch", moved.branch, moved.after - latched));
+        // The ref has moved at some time between `after` and `before`. If that was certainly before the latch, the
+        // landing does not test the promise.
+        cases += usize::from(moved.is_none_or(|it| it.before > *latched_at));
+        if let Some(moved) = moved.filter(|it| it.after > latched_at + record.freshness) {
+            findings.push(format!("{} moved at least {} ms after a latch", moved.branch, moved.after - latched_at));
         }
     }
     (cases, findings)
@@ -144,7 +153,8 @@ fn moves_have_markers(record: &Record, journal: &Journal) -> Checked {
     if record.journals.is_empty() {
         return (0, Vec::new());
     }
-    let unmarked = record.moves.iter().filter(|it| !journal.follows(&it.branch, &it.to, 0));
+    let from_first_leaf = 0;
+    let unmarked = record.moves.iter().filter(|it| !journal.follows(&it.branch, &it.to, from_first_leaf));
     let findings = unmarked
         .map(|it| format!("at {}, {} moved to \"{}\" without a claimed marker", clock(it.before), it.branch, it.to));
     (record.moves.len(), findings.collect())
@@ -152,18 +162,21 @@ fn moves_have_markers(record: &Record, journal: &Journal) -> Checked {
 
 fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
     let shown = record.leaves.iter().map(|(position, (at, _))| (*at, *position));
-    let told = record.attempts.iter().filter_map(|it| it.told.as_ref().ok().map(|(_, position)| (it.ended, *position)));
+    let landed =
+        record.attempts.iter().filter_map(|it| it.told.as_ref().ok().map(|(_, position)| (it.ended, *position)));
     let answered = record.approvals.iter().chain(&record.backups).map(|it| (it.at, it.position));
-    let mut known: Vec<(u64, u64)> = shown.chain(told).chain(answered).collect();
-    known.sort_unstable();
+    // Each pair has a time, and a position of the journal that was acknowledged at that time.
+    let mut acknowledgements: Vec<(u64, u64)> = shown.chain(landed).chain(answered).collect();
+    acknowledgements.sort_unstable();
     // Each entry gets the highest position that was acknowledged until then.
     let mut highest = 0_u64;
-    for (_, position) in &mut known {
+    for (_, position) in &mut acknowledgements {
         highest = highest.max(*position);
         *position = highest;
     }
     let stale = record.statuses.iter().filter_map(|status| {
-        let (_, position) = known[..known.partition_point(|(at, _)| *at < status.asked)].last()?;
+        let earlier_count = acknowledgements.partition_point(|(at, _)| *at < status.asked);
+        let (_, position) = acknowledgements[..earlier_count].last()?;
         let at = clock(status.asked);
         let node = &status.node;
         let leaves = status.leaves;
@@ -199,6 +212,7 @@ fn service_returns(record: &Record, _: &Journal) -> Checked {
 fn requests_end(record: &Record, journal: &Journal) -> Checked {
     let wait = &record.queue_wait;
     let findings = journal.requests.iter().filter_map(|(id, request)| {
+        // A request is late if it was submitted before the run's final wait, and has not ended during that wait.
         let is_late = request.submitted < wait.start && request.ends.iter().all(|(at, _)| *at >= wait.end);
         let flaw = match (&request.claims[..], &request.ends[..]) {
             ([_, _, ..], _) => "was claimed twice",
@@ -213,6 +227,7 @@ fn requests_end(record: &Record, journal: &Journal) -> Checked {
     (journal.requests.len(), findings.collect())
 }
 
+/// Describes a fault for a finding.
 fn name(fault: &Injected) -> String {
     format!("the fault at {} ({}: {})", clock(fault.begun), fault.fault.kind.word(), fault.description)
 }

@@ -1,7 +1,9 @@
-//! Guarded calls and releases: the effector's definitions, and the commands of the agent that asks for them.
+//! The guarded calls and releases of a chaos run: sets up the effector, and runs the commands of the agent that asks
+//! for them. An *effect* here is a call or a promotion of a release.
 //!
-//! Each round has two effects. The first one shows that effects happen, and a RED races the second one. Each program
-//! adds a line to a file. The observer reads that file like a branch, so the start of a program counts as a move.
+//! A round on effects asks for two effects in a row. The first effect shows that effects happen at all, and a RED races
+//! the second effect. The program of each effect appends a line to a file. The observer treats the last line of that
+//! file like the head of a branch, so the start of a program counts as a move of the branch.
 
 use std::path::{Path, PathBuf};
 
@@ -38,7 +40,7 @@ impl Effect {
         }
     }
 
-    /// The scopes of its REDs, which take turns.
+    /// The scopes for the REDs that race this effect. Successive rounds use them in turn.
     pub(super) fn scopes(self) -> [Scope; 4] {
         match self {
             Effect::Call => {
@@ -53,10 +55,11 @@ impl Effect {
         }
     }
 
-    /// Asks for both effects, and waits for persons. A release is of the head of `branch`.
+    /// Asks for both effects, and waits until persons have decided them. For promotions, this releases the head of
+    /// `branch`.
     ///
     /// # Errors
-    /// The first command that fails, usually because of the RED.
+    /// The failure of the first command that fails. The usual cause is the RED.
     pub(super) async fn request(self, caller: &Caller, branch: &str) -> Result<(), Failure> {
         let lines = match self {
             Effect::Call => {
@@ -86,9 +89,9 @@ pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
         "--dir {FOLDER} admit {EFFECTOR} --new effector --realm ops={address}:7810 --for {AGENT} --address {address} --wait 20"
     );
     retry(async || system::succeed(Command::new(&tool).args(line.split(' '))).await.map(drop)).await?;
-    let own = Path::new(FOLDER).join("clients").join(EFFECTOR);
-    let actions = own.join("actions");
-    for folder in [&actions, &own.join("credentials"), &starts_folder()] {
+    let effector_folder = Path::new(FOLDER).join("clients").join(EFFECTOR);
+    let actions = effector_folder.join("actions");
+    for folder in [&actions, &effector_folder.join("credentials"), &starts_folder()] {
         file::create_private_folder(folder)?;
     }
     let path = actions.join("drill.toml");
@@ -97,7 +100,7 @@ pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
     hosts.start(EFFECTOR, "", "").await
 }
 
-/// The file in which the program of a resource notes each start.
+/// The file to which the program of this resource appends a line each time it starts.
 pub(super) fn starts_file(resource: &str) -> PathBuf {
     starts_folder().join(resource.rsplit('/').next().unwrap_or_default())
 }
@@ -106,6 +109,8 @@ fn starts_folder() -> PathBuf {
     Path::new(FOLDER).join("starts")
 }
 
+/// The effector's definitions of both calls and of the promotion, as TOML. Each program appends the value of the
+/// argument `line` to `file`.
 fn definitions() -> String {
     let action = |name: &str, resource: &str, line: &str, file: &str| {
         format!(

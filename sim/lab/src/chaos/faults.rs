@@ -1,4 +1,9 @@
-//! Begins and ends faults.
+//! Injects the faults of a chaos run, and undoes them. The module `schedule` defines the kinds of faults.
+//!
+//! For each fault, a round calls `aim` to choose the *victims* (the hosts that the fault hits), then `begin`, and later
+//! `end`. A *narrow* link has little bandwidth, and a *far* host is behind a link with a long delay. A *wrapper* is a
+//! command that runs a service, for example with a wrong clock. `hosts.start(host, "", "")` starts a service normally,
+//! without a wrapper or extra arguments.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,6 +22,7 @@ use super::system::{self, failed};
 
 /// How long a follower is down before it returns behind a narrow link.
 const ABSENCE: Duration = Duration::from_secs(5);
+/// A wrapper under which every fsync of a program fails.
 const FAILING_FSYNC: &str = "strace -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:error=EIO";
 
 /// The network and the hosts, and what can be done to them.
@@ -25,7 +31,7 @@ pub(super) struct Injector {
     pub(super) hosts: Hosts,
     pub(super) nodes: u8,
     can_fail_fsyncs: Result<(), Failure>,
-    /// The words before a command whose clock is wrong.
+    /// The wrapper that gives a program a wrong clock, or the reason why this machine has no such wrapper.
     wrong_clock: Result<String, Failure>,
 }
 
@@ -39,7 +45,7 @@ pub(super) struct Injection {
 }
 
 impl Injection {
-    /// What happens, for people.
+    /// Says which hosts the fault hits, for the report.
     pub(super) fn description(&self) -> String {
         let victims = self.victims.join(" and ");
         match (self.fault.kind, self.fault.target) {
@@ -63,7 +69,8 @@ impl Injector {
         }
     }
 
-    /// Why this machine cannot inject a kind of fault, with the Debian packages that it needs.
+    /// Says why this machine cannot inject a kind of fault, and which Debian packages the fault needs. Returns `None`
+    /// if the fault can be injected.
     pub(super) fn obstacle(&self, kind: Kind) -> Option<String> {
         let network = &self.network;
         let (failure, packages) = match kind {
@@ -83,7 +90,7 @@ impl Injector {
         nodes.filter(|it| it != leader).collect()
     }
 
-    /// Chooses the hosts of a fault. `turn` says which of several it hits.
+    /// Chooses the hosts of a fault. If several followers or verifiers could be the victim, `turn` selects one of them.
     pub(super) fn aim(&self, fault: Fault, leader: &str, turn: usize) -> Injection {
         let verifier = |turn| format!("v{}", turn % 4 + 1);
         let followers = self.followers(leader);
@@ -101,7 +108,8 @@ impl Injector {
         Injection { fault, victims, leader: leader.to_owned(), tracer: None }
     }
 
-    /// Begins a fault. A rolling restart has no beginning, and an old disk returns at the end.
+    /// Begins a fault. For `Restart`, this does nothing, because the round restarts the hosts itself. For `OldDisk`,
+    /// this only saves an image of the disk, which `end` restores.
     pub(super) async fn begin(&self, injection: &mut Injection) -> Result<(), Failure> {
         let hosts = &self.hosts;
         let leader = injection.leader.as_str();
@@ -134,6 +142,7 @@ impl Injector {
         Ok(())
     }
 
+    /// Ends a fault, so that its victims can work again.
     pub(super) async fn end(&self, injection: &mut Injection) -> Result<(), Failure> {
         let hosts = &self.hosts;
         if let Some(mut tracer) = injection.tracer.take() {
@@ -166,8 +175,10 @@ impl Injector {
         Ok(())
     }
 
-    /// Admits and starts the spare node in the place of a dead one. A RED that comes first blocks the admission
-    /// until `reopen` has reset it. After a RED between COMMIT and activation `admit` only waits, so its wait is short.
+    /// Admits and starts the spare node in the place of a dead one. The round's RED can block the admission,
+    /// so after each failed attempt this calls `reopen`, which resets the stop. If the RED comes between the
+    /// admission's COMMIT and its activation, `admit` does not fail at once, but keeps waiting. That is why its
+    /// `--wait` is short.
     pub(super) async fn replace(
         &self,
         dead: &str,
@@ -191,7 +202,7 @@ impl Injector {
         self.hosts.start(&spare, "", "").await
     }
 
-    /// Stops a service as an operator would, and starts it with these words before its command.
+    /// Stops a service as an operator would, and starts it again under `wrapper`, which may be empty.
     pub(super) async fn restart(&self, host: &str, wrapper: &str) -> Result<(), Failure> {
         self.hosts.stop(host).await?;
         self.hosts.start(host, wrapper, "").await
@@ -213,7 +224,8 @@ impl Injector {
         self.network.set_far(host, false).await
     }
 
-    /// The fault ends with the process, which must exit after its first failed fsync.
+    /// Attaches strace to the host's service, so that its fsyncs fail. Returns the strace process. The service must
+    /// exit after its first failed fsync, and the restarted service is not traced, so that exit ends the fault.
     async fn fail_fsyncs(&self, host: &str) -> Result<Child, Failure> {
         hosts::set_login(host, Some(FAILING_FSYNC))?;
         let pid = self.hosts.pid(host).await?.unwrap_or_default();
@@ -222,15 +234,16 @@ impl Injector {
     }
 }
 
-/// Cuts a host from another one, or from all.
+/// Drops all packets between `host` and `other`, in both directions. With `None`, cuts `host` off from all hosts.
 async fn cut(host: &str, other: Option<&str>) -> Result<(), Failure> {
     network::drop_packets(Some(host), other).await?;
     network::drop_packets(other, Some(host)).await
 }
 
+/// Returns the wrapper that sets a program's wall clock 90 seconds ahead. Fails if libfaketime is not installed.
 fn wrong_clock() -> Result<String, Failure> {
-    let of_debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-    let folders = [&of_debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
+    let debian_folder = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
+    let folders = [&debian_folder, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
     let mut libraries = folders.iter().map(|it| format!("{it}/faketime/libfaketimeMT.so.1"));
     let library = libraries.find(|it| Path::new(it).is_file());
     let library = library.ok_or_else(|| failed("it is not installed"))?;

@@ -1,7 +1,10 @@
-//! The hosts of a run, each with one service and one disk. A service that ends is started again, as its unit would do.
+//! The simulated hosts of a chaos run. Each host is a network namespace with one service and one disk in memory. A
+//! service that ends by itself is started again, as its systemd unit would do.
 //!
-//! Disks are in memory. Git does not cross the network: a script stands in for ssh, and runs each push on the gate's
-//! host.
+//! A *wrapper* is a command that is put before the command of a service, for example to give the service a wrong clock.
+//!
+//! Git's traffic does not cross the simulated network. Instead of ssh, git calls the *login script*, which runs the
+//! server's side of each push in the namespace of the gate's host.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -26,11 +29,11 @@ pub(super) const REPOSITORY: &str = "/run/organism/repositories/demo.git";
 /// The script that stands in for ssh.
 const LOGIN: &str = "/run/organism/login";
 
-/// As `RestartSec` in the units.
+/// The pause before an ended service is started again. It equals `RestartSec` in the systemd units.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DISK_SIZE: &str = "4g";
-/// The end of the reviewer's configuration.
+/// This text is appended to the reviewer's configuration. It makes the reviewer approve everything.
 const APPROVING_PROGRAM: &str = r#"
 [reviewer]
 command = """echo '{"verdict": "APPROVE", "summary": "a drill"}'"""
@@ -44,9 +47,9 @@ struct Host {
     disk: PathBuf,
     /// `None` while a fault keeps the service down.
     service: Option<Child>,
-    /// Since when the service is not running.
+    /// When `supervise` first noticed that the service has ended by itself.
     ended: Option<Monotonic>,
-    /// The words before the service's command.
+    /// The wrapper of the service's command. Empty if the service runs normally.
     wrapper: String,
 }
 
@@ -63,7 +66,7 @@ pub(super) fn founding_names(nodes: u8) -> impl Iterator<Item = String> {
     names(nodes).into_iter().filter(|it| it != EFFECTOR)
 }
 
-/// The name of the node that replaces another one.
+/// The name of the spare node, which replaces a dead node.
 pub(super) fn spare(nodes: u8) -> String {
     format!("n{}", nodes + 1)
 }
@@ -93,7 +96,7 @@ impl Hosts {
         file::create_private_folder(Path::new(REPOSITORY))?;
         let git = Git::in_folder(Path::new(REPOSITORY));
         git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
-        // The observer reads the branches from their files.
+        // The observer reads each branch directly from its ref file, so git must not pack the refs.
         git.run(&["config", "receive.autoGc", "false"])?;
         let mut install = tokio::process::Command::new(system::sibling("redlatch")?);
         install.args(["--dir", FOLDER, "gate", "install", "--repo", REPOSITORY]);
@@ -111,7 +114,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Starts services again that have ended. Runs until it is dropped, or until a start fails.
+    /// Restarts each service that has ended by itself. Runs until it is dropped, or until a start fails.
     pub(super) async fn supervise(&self) -> Failure {
         loop {
             world::sleep(POLL_INTERVAL).await;
@@ -126,11 +129,12 @@ impl Hosts {
         }
     }
 
-    /// Starts a service that is down, with these words before and after its command.
-    pub(super) async fn start(&self, name: &str, wrapper: &str, more: &str) -> Result<(), Failure> {
+    /// Starts a service that is down. `wrapper` goes before its command, and `extra_arguments` after it. Both may be
+    /// empty.
+    pub(super) async fn start(&self, name: &str, wrapper: &str, extra_arguments: &str) -> Result<(), Failure> {
         self.with(name, |host| {
             wrapper.clone_into(&mut host.wrapper);
-            host.start(name, more)
+            host.start(name, extra_arguments)
         })
         .await??;
         set_login(name, Some(wrapper))
@@ -156,19 +160,20 @@ impl Hosts {
         Ok(())
     }
 
-    /// The process of a service, if it was started.
+    /// The process id of a host's service. `None` while the service is kept down.
     pub(super) async fn pid(&self, name: &str) -> Result<Option<u32>, Failure> {
         self.with(name, |host| host.service.as_ref().map(Child::pid)).await
     }
 
-    /// Leaves no free space on a disk, or frees it again.
+    /// If `is_full`, shrinks the host's disk to the size of its content, so that no space is free. Otherwise restores
+    /// the disk's normal size.
     pub(super) async fn set_full(&self, name: &str, is_full: bool) -> Result<(), Failure> {
         let disk = self.disk(name).await?;
         let resize = async |size: &str| run(&format!("mount -o remount,size={size} disk {disk}")).await;
         if !is_full {
             return resize(DISK_SIZE).await.map(drop);
         }
-        // A disk cannot become smaller than its content, so the content must not grow meanwhile.
+        // A disk cannot become smaller than its content, so pause the host between measuring and resizing.
         signal(name, Signal::STOP).await?;
         let space = rustix::fs::statvfs(disk.as_str());
         let space = space.map_err(|error| failed(format!("cannot measure {disk}: {error}")))?;
@@ -217,13 +222,13 @@ impl Host {
         service.is_some_and(|it| it.failure(name).is_some())
     }
 
-    fn start(&mut self, name: &str, more: &str) -> Result<(), Failure> {
+    fn start(&mut self, name: &str, extra_arguments: &str) -> Result<(), Failure> {
         let mut command = system::command(&format!("{} {}", network::on(name), self.wrapper));
         self.program.append_to(&mut command)?;
         if [RUNNER, REVIEWER].contains(&name) {
             command.arg("--set").arg(format!("repositories.demo=ssh://gate{REPOSITORY}"));
         }
-        command.args(more.split_whitespace());
+        command.args(extra_arguments.split_whitespace());
         command.envs(ssh_variables());
         self.service = Some(Child::start(name, command, Path::new(FOLDER))?);
         self.ended = None;
@@ -231,7 +236,8 @@ impl Host {
     }
 }
 
-/// Sets the words before each push on the gate's host. With `None` that host refuses pushes. Other hosts take none.
+/// Writes the login script, so that each push to the gate's host runs under `wrapper`. With `None`, the script refuses
+/// every connection, like a host that is down. Does nothing for other hosts, because only the gate's host takes pushes.
 pub(super) fn set_login(name: &str, wrapper: Option<&str>) -> Result<(), Failure> {
     let script = match wrapper {
         _ if name != GATE => return Ok(()),

@@ -1,11 +1,14 @@
-//! The network of a run: one namespace for each host, and two switches with a slow line between them.
+//! The simulated network of a chaos run: one network namespace for each host, and two switches (Linux bridges) with a
+//! slow line between them. Each host starts on the switch `near`. To delay a host, the run moves it to the switch
+//! `far`.
 //!
 //! ```text
 //!   hosts ── near ══ 75 ms each way ══ far ── delayed hosts
 //!             └── observer, officer and persons
 //! ```
 //!
-//! Cuts and losses are rules of the switches. They do not hit the observer, which sits on the switch itself.
+//! Cuts and packet losses are nftables rules for the packets that the switches forward. They do not affect the
+//! observer, because it uses the address of the switch `near` itself, so its packets need no forwarding by that switch.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -27,7 +30,9 @@ pub(super) const AGENTS: &str = "agents";
 
 const ONE_WAY_MS: u32 = 75;
 const LOSS_PERCENT: u32 = 5;
+/// The arguments of `tc` that limit the bandwidth of a link.
 const NARROW: &str = "root tbf rate 5mbit burst 16kb latency 100ms";
+/// The nftables chain that holds the rules for cuts and losses.
 const RULES: &str = "bridge chaos links";
 
 /// The address of a host.
@@ -47,24 +52,26 @@ pub(super) fn address(host: &str) -> IpAddr {
     Ipv4Addr::new(10, 77, 0, last_octet).into()
 }
 
-/// The words before a command that runs on a host.
+/// Returns the prefix that makes a command run in the network namespace of this host.
 pub(super) fn on(host: &str) -> String {
     format!("nsenter --net=/run/netns/{host}")
 }
 
-/// The switches, and what this machine can do with them. Each error says why it cannot.
+/// The created network. Each field says whether this machine supports one kind of network fault, or why it does not.
 pub(super) struct Network {
+    /// Whether packets can be dropped.
     pub(super) filters: Result<(), Failure>,
+    /// Whether the bandwidth of a link can be limited.
     pub(super) narrows: Result<(), Failure>,
-    /// The process that carries the slow line, if the kernel does not.
+    /// Whether the slow line exists. If the kernel cannot delay packets, this has the process that delays them.
     pub(super) slow_line: Result<Option<Child>, Failure>,
 }
 
 impl Network {
     /// Connects the hosts. Logs go below `folder`.
     pub(super) async fn create(hosts: &[&str], folder: &Path) -> Result<Network, Failure> {
-        let first = run("ip link set lo up").await;
-        first.map_err(|it| it.hint("install iproute2"))?;
+        let first_command = run("ip link set lo up").await;
+        first_command.map_err(|it| it.hint("install iproute2"))?;
         run("ip link add name near up type bridge").await?;
         run("ip link add name far up type bridge").await?;
         run("ip address add 10.77.0.1/24 dev near").await?;
@@ -106,7 +113,8 @@ impl Network {
     }
 }
 
-/// Joins the switches with netem, or else with wirefilter.
+/// Joins the switches by a line that delays packets. Uses the kernel's netem if possible, and then returns `None`.
+/// Otherwise starts the program wirefilter, and returns its process.
 async fn slow_line(folder: &Path) -> Result<Option<Child>, Failure> {
     run("ip link add name near-end type veth peer name far-end").await?;
     let netem = |end| format!("tc qdisc add dev {end} root netem delay {ONE_WAY_MS}ms");
@@ -164,6 +172,7 @@ pub(super) async fn narrow(host: &str) -> Result<(), Failure> {
     run(&format!("{} tc qdisc add dev eth0 {NARROW}", on(host))).await.map(drop)
 }
 
+/// Removes the limit that `narrow` has set.
 pub(super) async fn widen(host: &str) -> Result<(), Failure> {
     run(&format!("tc qdisc delete dev to-{host} root")).await?;
     run(&format!("{} tc qdisc delete dev eth0 root", on(host))).await.map(drop)

@@ -1,4 +1,5 @@
-//! `redlatch chaos --observe`: the agents and the checker alone, on an organism of the user's.
+//! `redlatch chaos --observe`: lands commits on the user's own organism, and records what happens, so that the promises
+//! can be checked afterwards. This mode injects no faults. The user injects them during the run.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,7 @@ use super::system::{self, failed};
 pub(super) const FRESHNESS_MS: u64 = 2_000;
 const AGENT_PAUSE: Duration = Duration::from_secs(1);
 const HEADS_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the officer waits for a landing to aim at.
+/// With `--red-by`: how long the officer waits for each step of the landing that its RED is to race.
 const PATIENCE: Duration = Duration::from_secs(30);
 const HEADING: &str = "On your own organism";
 
@@ -57,7 +58,7 @@ pub(super) struct Observed {
     freshness_ms: u64,
 }
 
-/// Lands for this long, and returns what it has seen.
+/// Lets the agents land commits for `time`, and returns the record of the run.
 pub(super) async fn run(observed: &Observed, time: Duration, common: &Common) -> Result<Record, Failure> {
     let client = common.current_client("agent").await?;
     let officer = observed.red_by.as_ref().map(|it| officer(it, common)).transpose()?;
@@ -66,13 +67,13 @@ pub(super) async fn run(observed: &Observed, time: Duration, common: &Common) ->
         let failure = Failure::new(ExitCode::Refused, "refused: frozen: something is stopped already");
         return Err(failure.hint("see redlatch status, and reset the stop first"));
     }
-    let first = client.signed_status().await?.record().tree_size;
+    let first_position = client.signed_status().await?.record().tree_size;
     let record = Record { freshness: observed.freshness_ms, ..Record::default() };
-    let observer = Observer::start(&client, first, record)?;
+    let observer = Observer::start(&client, first_position, record)?;
     let log = &observer.log;
     let folder = tempfile::tempdir().map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
     let agents = agents(observed, common, folder.path())?;
-    // This also shows at once whether the repository can be read.
+    // Fail at once if the repository cannot be read. The later reads of the heads ignore errors.
     heads(&agents).await?;
     read_heads(log, async || heads(&agents).await.ok()).await;
     note("landing; inject your faults now");
@@ -102,6 +103,7 @@ fn officer(config: &Path, common: &Common) -> Result<Client, Failure> {
     Common { config, ..common.clone() }.client("operator")
 }
 
+/// Creates one simulated agent for each branch. All of them act as the same subject.
 fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Agent>, Failure> {
     let tool = system::sibling("redlatch")?;
     let caller = |config: Option<&PathBuf>, subject: &str| -> Option<Caller> {
@@ -131,7 +133,8 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
     observed.branches.iter().enumerate().map(agent).map(Agent::begin).collect()
 }
 
-/// Each agent makes at least one attempt, and finishes its last one.
+/// Lets all agents land commits until `time` has passed. Each agent makes at least one attempt, and finishes the
+/// attempt that it has begun. If there is a `race`, its RED then races one more landing of the first agent.
 async fn play(log: &Log, agents: &[Agent], time: Duration, race: Option<Race<'_>>) -> Result<(), Failure> {
     let attempt = async |agent: &Agent| {
         agent.attempt(log, &[]).await;
@@ -166,14 +169,15 @@ async fn watch_heads(log: &Log, agents: &[Agent]) {
     }
 }
 
+/// Reads the branch of each agent. Returns pairs of branch and commit.
 async fn heads(agents: &[Agent]) -> Result<Vec<(String, String)>, Failure> {
     let mut heads = Vec::new();
-    for it in agents {
-        let git = Git::in_folder(&it.folder);
-        let source = it.source.clone();
-        let branch = it.branch.clone();
+    for agent in agents {
+        let git = Git::in_folder(&agent.folder);
+        let source = agent.source.clone();
+        let branch = agent.branch.clone();
         let head = world::blocking(move || agent::head(&git, &source, &branch)).await?;
-        heads.push((it.branch.clone(), head));
+        heads.push((agent.branch.clone(), head));
     }
     Ok(heads)
 }

@@ -1,4 +1,7 @@
-//! Watches an organism from outside: the leaves, statuses and roles of all nodes, and the branches.
+//! Watches an organism from outside during a chaos run: the leaves, statuses and roles of all nodes, and the branches.
+//!
+//! The observer writes what it sees to the run's record, with the time. At the end of the run it reads the journal of
+//! each node. It judges nothing: the module `check` does that afterwards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +28,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct Observer {
     pub(super) log: Log,
     client: Client,
-    /// The first position that it reads.
+    /// The position in the journal from which the observer reads.
     first: u64,
     _tasks: JoinSet<()>,
 }
@@ -45,15 +48,15 @@ impl Observer {
         let mut tasks = JoinSet::new();
         for (name, node) in &nodes {
             tasks.spawn(follow(log.clone(), Tail::new(node, first)));
-            tasks.spawn(ask(log.clone(), name.clone(), node.clone()));
+            tasks.spawn(poll_node(log.clone(), name.clone(), node.clone()));
         }
         Ok(Observer { log, client: client.clone(), first, _tasks: tasks })
     }
 
-    /// Reads the journal of every node that answers.
+    /// Reads the journal of every node that answers, and stores these journals in the record.
     pub(super) async fn read_journals(&self) {
         let size = self.log.read(Record::size);
-        // A node may have been replaced.
+        // Get a client with the current list of nodes, because a node may have been replaced during the run.
         let client = &self.client.for_call().await.unwrap_or_else(|_| self.client.clone());
         let journals = client.nodes.members().map(|it| async move {
             let journal = read_journal(&client.node(&it.name).ok()?, self.first, size).await?;
@@ -67,7 +70,8 @@ impl Observer {
     }
 }
 
-/// Notes each leaf when the first node shows it.
+/// Follows the journal of one node. Records each leaf with the current time, unless another node has shown that
+/// position earlier.
 async fn follow(log: Log, mut tail: Tail) {
     loop {
         let leaf = match tail.next(Monotonic::now().plus(ANSWER_TIMEOUT)).await {
@@ -89,13 +93,13 @@ async fn follow(log: Log, mut tail: Tail) {
 }
 
 /// Asks one node again and again for its role and for a signed status.
-async fn ask(log: Log, name: String, node: Nodes) {
+async fn poll_node(log: Log, name: String, node: Nodes) {
     loop {
-        let shown = node.cluster(&name, ANSWER_TIMEOUT).await;
-        if let Some(shown) = shown.ok().filter(|it| it.role == "leader") {
+        let node_view = node.cluster(&name, ANSWER_TIMEOUT).await;
+        if let Some(node_view) = node_view.ok().filter(|it| it.role == "leader") {
             let leader = (log.now(), name.clone());
             log.write(|record| {
-                record.leaders.entry(shown.term).or_insert(leader);
+                record.leaders.entry(node_view.term).or_insert(leader);
             });
         }
         let asked = log.now();
@@ -108,7 +112,9 @@ async fn ask(log: Log, name: String, node: Nodes) {
     }
 }
 
-/// A node's leaves from a position on. Waits for a while until it has `size` leaves. `None` if it does not answer.
+/// Reads a node's leaves from position `first` on. If the node has fewer than `size` leaves, waits up to
+/// `CATCH_UP_TIMEOUT` for it to catch up, and then returns what it has. Returns `None` if the node does not answer in
+/// that time, or if a leaf cannot be decoded.
 async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u64, Event>> {
     let mut tail = Tail::until_end(node, first);
     let begun = Monotonic::now();
@@ -129,7 +135,8 @@ async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u6
     }
 }
 
-/// Notes the commits of the branches. `read` returns them by branch, or `None` if it cannot read them.
+/// Records the current head of each branch. `read` returns pairs of branch and commit, or `None` if it cannot read the
+/// branches.
 pub(super) async fn read_heads(log: &Log, read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>) {
     let begun = log.now();
     let heads = read().await;

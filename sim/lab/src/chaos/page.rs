@@ -1,4 +1,8 @@
-//! The report as one page, which loads nothing and runs no script. The verdict comes first.
+//! Renders the report of a chaos run as one HTML page, which loads no other file and runs no script. The terminal's
+//! output reuses some of its texts.
+//!
+//! The page begins with the verdict, and then shows the promises, the timeline, the gaps and the faults. A *gap* is the
+//! time between two steps of an action. Each RED of the run is aimed at one gap.
 
 mod timeline;
 
@@ -66,6 +70,7 @@ pub(super) fn totals(report: &ChaosReport) -> String {
         (report.missions.0, "mission"),
         (report.backups.0, "backup"),
     ];
+    // For each class of action, the number of REDs that have raced such an action.
     let raced = [
         (ActionClass::Land, "landing"),
         (ActionClass::ExternalEffect, "call"),
@@ -185,11 +190,12 @@ fn fault_row(number: u32, fault: &ChaosFault) -> Markup {
     }
 }
 
-/// A time of the run, as minutes and seconds.
+/// Formats a time since the start of the run as minutes and seconds.
 pub(super) fn clock(ms: u64) -> String {
     format!("{}:{:02}", ms / 60_000, ms / 1_000 % 60)
 }
 
+/// Formats a duration as milliseconds, or as seconds from one second on.
 pub(super) fn span(ms: Option<Decimal>) -> String {
     match ms {
         None => "none".to_owned(),

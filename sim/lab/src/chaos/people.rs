@@ -1,5 +1,8 @@
-//! What the operator and the persons of a run do: reopen after a stop, lead missions, approve effects, and save
-//! backups.
+//! Plays the operator and the persons of a chaos run. They reopen the organism after a stop, lead missions, approve
+//! calls and promotions, and save backups.
+//!
+//! To *reopen* is to make the changes after which agents can land again, such as a reset. Faults make commands fail all
+//! the time, so most work here is retried until it succeeds.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +29,7 @@ use super::hosts::FOLDER;
 use super::record::{Acknowledged, Log, Record};
 use super::system::{self, failed};
 
-/// How long the organism may take to become whole again.
+/// How long the organism may take to recover from a fault or a stop. Retries end after this time.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,22 +39,23 @@ pub(super) struct People {
     pub(super) operator: Client,
     /// Decides changes of the organism.
     approver: Client,
-    /// Answers about missions. Two tasks cannot share one authenticator, because it counts its signatures.
+    /// A second person, who confirms and judges the missions of `missioner`. That work runs at the same time as the
+    /// approver's. Two concurrent tasks cannot share one passkey, because its authenticator counts its signatures.
     deputy: Client,
     /// The agent that works on missions.
     missioner: Client,
     /// The agent that releases.
     releaser: Client,
-    /// The brief of every mission. It also serves where a proposal needs any file.
+    /// The brief of every mission. A proposal that must refer to some file, whatever its content, uses this file too.
     brief: PathBuf,
 }
 
 impl People {
-    pub(super) fn new(missioner: &str, its_branch: &str) -> Result<People, Failure> {
+    pub(super) fn new(missioner: &str, missioner_branch: &str) -> Result<People, Failure> {
         let common = Common::of_folder(Path::new(FOLDER));
         let client = |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
         let brief = Path::new(FOLDER).join("brief.toml");
-        let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{its_branch}'\n");
+        let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{missioner_branch}'\n");
         file::replace_file(&brief, text.as_bytes(), Access::Public)?;
         Ok(People {
             operator: client("operator")?,
@@ -68,6 +72,7 @@ impl People {
         retry(async || {
             while let Some(intent) = self.propose_repair(log).await? {
                 let position = self.approve(intent, log).await?;
+                // Wait until the observer has seen a leaf after the approval, before deciding on the next repair.
                 log.until(APPROVAL_TIMEOUT, |it| (it.size() > position + 1).then_some(())).await;
             }
             Ok(())
@@ -75,7 +80,7 @@ impl People {
         .await
     }
 
-    /// Returns the position of the approval.
+    /// Approves an intent, and records the answer. Returns the position of the approval in the journal.
     async fn approve(&self, intent: IntentDigest, log: &Log) -> Result<u64, Failure> {
         let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
         let approved = self.approver.approve(&request, |_: &_, _: &_| Ok(true));
@@ -85,7 +90,9 @@ impl People {
         Ok(position)
     }
 
-    /// Confirms each release, and approves each call and promotion, from now on. Do not reopen meanwhile.
+    /// Confirms each release, and approves each call and promotion, that appears in the journal from this call on.
+    /// Returns if no new leaf arrives for `REPAIR_TIMEOUT`. The caller must not run `reopen` at the same time, because
+    /// both use the approver's passkey.
     pub(super) async fn approve_effects(&self, log: &Log) {
         let mut releases = Vec::new();
         for position in log.read(Record::size).. {
@@ -108,12 +115,13 @@ impl People {
                 }
                 _ => Ok(()),
             };
-            // A RED may have stopped it for good.
+            // Limit the retries, and ignore a failure: a RED may have stopped this action for good.
             let _ = world::timeout(APPROVAL_TIMEOUT, retry(decide)).await;
         }
     }
 
-    /// Gives up a release that a RED has interrupted. It would keep the slot from other missions.
+    /// Gives up a release that a RED has interrupted. Otherwise the release would keep the slot, and no other mission
+    /// could work.
     pub(super) async fn end_release(&self) -> Result<(), Failure> {
         let give_up = Act::GiveUp("a drill of redlatch chaos".to_owned());
         retry(async || {
@@ -123,7 +131,7 @@ impl People {
                 match self.releaser.act_on_mission(number, &give_up, None).await {
                     Ok(it) if it.result == "failed" => {}
                     Err(failure) if failure.refusal != Some(Refusal::MissionBlocked) => return Err(failure),
-                    // A rollback has opened a blocking branch, so a founder must agree.
+                    // A rollback has added a branch (an extra step) that blocks the mission, so a founder must agree.
                     _ => answer(&self.approver, number, MissionDecision::Approve).await?,
                 }
             }
@@ -152,7 +160,9 @@ impl People {
         .await
     }
 
-    /// Proposes the next change that the organism needs. `None` if it needs none.
+    /// Proposes the next change that reopens the organism, and returns its intent. Returns `None` if no change is
+    /// needed.
+    /// Fails if it is too early to tell, so that the caller retries.
     async fn propose_repair(&self, log: &Log) -> Result<Option<IntentDigest>, Failure> {
         let operator = &self.operator.for_call().await?;
         let (epoch, open_stops) = log.read(epoch_and_open_stops);
@@ -164,8 +174,9 @@ impl People {
             operator.nodes.prefer_next_node();
             return Err(failed("a node is behind"));
         }
+        // A learner that is not in the middle of joining is a node that has rejoined, and needs its vote back.
         let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
-        let is_lowered = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
+        let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
         let proposed = if !in_force.grounds.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();
             let grounds = Vec::new();
@@ -174,7 +185,7 @@ impl People {
             let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
             let content = Content::of("node promote").text("node", &node.name);
             propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
-        } else if is_lowered {
+        } else if has_lowered_grant {
             operator.propose(&self.restoration(), TERMS).await?
         } else {
             return Ok(None);
@@ -188,11 +199,12 @@ impl People {
         Change::RestoreGrants(Restoration { grants: Vec::new(), tier: None, justification })
     }
 
-    /// Takes the live mission as far as its next landing, and tries that landing. Begins a mission if there is none.
+    /// Advances the missioner's open mission until its next step is a landing, and then makes one attempt at that
+    /// landing. Proposes a new mission whenever the missioner has no open mission.
     pub(super) async fn work_on_missions(&self, agent: &Agent, log: &Log) -> Result<(), Failure> {
         loop {
-            let mut live = self.missioner.missions().await?.missions.into_iter();
-            let Some(live) = live.find(|it| it.agent != effects::AGENT) else {
+            let mut live_missions = self.missioner.missions().await?.missions.into_iter();
+            let Some(live) = live_missions.find(|it| it.agent != effects::AGENT) else {
                 let file = self.brief.clone();
                 let renew = None;
                 let event_id = None;
@@ -211,15 +223,15 @@ impl People {
                     self.missioner.act_on_mission(number, &Act::Complete(Vec::new()), None).await?;
                     log.write(|record| record.missions += 1);
                 }
-                // A fault has interrupted its proposal.
+                // A fault has interrupted the mission's proposal. Cancel the draft, and propose a new mission.
                 "ready" => drop(self.missioner.act_on_mission(number, &Act::CancelDraft, None).await?),
                 _ => return Ok(()),
             }
         }
     }
 
-    /// Adds the new leaves to the backup, and replays all of it. A process of its own does that, because the replay
-    /// would hold up the rounds.
+    /// Adds the new leaves to the backup, and replays the whole backup to check it. A separate process does that,
+    /// because in this process the replay would hold up the rounds.
     pub(super) async fn save_backup(&self, log: &Log) -> Result<(), Failure> {
         let mut save = Command::new(system::sibling("redlatch")?);
         save.args(["--dir", FOLDER, "-o", "json", "snapshot", "save"]);

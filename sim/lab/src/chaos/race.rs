@@ -1,7 +1,9 @@
 //! Aims a RED at one gap of the next action on a resource: a landing, a call or a promotion.
 //!
-//! The officer waits for the last step before the gap, and then for a random moment more. So each side wins sometimes.
-//! Where the RED has really landed is read from the journal afterwards.
+//! An action takes the steps AUTHORIZE, PREPARE, COMMIT and CLAIM, and then has its effect. A *gap* is the time before
+//! one of these. The officer waits until the action is about to enter the gap, sleeps for a short random time, and then
+//! orders the RED. So sometimes the RED wins the race, and sometimes the action does. The report later reads from the
+//! journal in which gap the RED was really latched.
 
 use std::time::Duration;
 
@@ -31,24 +33,26 @@ pub(super) enum Scope {
     Subject,
     Action,
     Everything,
-    /// This scope, as a user types it.
+    /// A fixed scope, written as a user would type it.
     Named(&'static str),
 }
 
+/// The plan for one RED against one action.
 pub(super) struct Race<'a> {
     pub(super) officer: &'a Client,
     /// The path of the resource.
     pub(super) resource: &'a str,
-    /// The proposer.
+    /// The subject that will propose the action.
     pub(super) subject: SubjectId,
     pub(super) scope: Scope,
     pub(super) gap: Gap,
-    /// How long the officer waits for each step of the action. Then the RED is raised wherever the action is.
+    /// How long the officer waits for each step of the action. After a timeout, the officer raises the RED anyway.
     pub(super) patience: Duration,
 }
 
 impl Race<'_> {
-    /// Raises the RED, and waits for its HOLD and its latch.
+    /// Waits for the next intent on the resource to reach the gap. Then raises the RED, records it, and waits for its
+    /// HOLD and its latch.
     pub(super) async fn run(&self, log: &Log) -> Result<(), Failure> {
         let from = log.read(Record::size);
         let frozen = log.until(self.patience, |it| it.find(from, |event| self.frozen(event)));
@@ -91,6 +95,8 @@ impl Race<'_> {
         (intent.payload.resource().path() == self.resource).then(|| (**intent).clone())
     }
 
+    /// Returns the RED's scope for this intent. If the scope needs an intent or a mission that is missing, falls back
+    /// to the proposer.
     fn scope_for(&self, intent: Option<&SovereignActionIntentV1>) -> Result<RedScope, Failure> {
         let mission = intent.and_then(|it| it.mission_id_optional.clone());
         Ok(match (self.scope, intent, mission) {
@@ -103,10 +109,14 @@ impl Race<'_> {
         })
     }
 
-    /// A step takes one round trip to the followers, and a RED takes a part of that to reach the leader. So the officer
-    /// acts while the last step before the gap is on its way.
+    /// Returns at the moment at which to order the RED, so that it is likely to be latched in the gap.
+    ///
+    /// A step takes one round trip from the leader to the followers, and a RED needs a part of that time to reach the
+    /// leader. So the officer must act while the last step before the gap is still being replicated. For most gaps,
+    /// this function therefore waits for the event before that step. It then sleeps for a random time of up to
+    /// `spread_ms`.
     async fn reach_gap(&self, log: &Log, from: u64, intent: IntentDigest) {
-        let step = async |is_step: &dyn Fn(&Event) -> bool| {
+        let await_step = async |is_step: &dyn Fn(&Event) -> bool| {
             log.until(self.patience, |it| it.find(from, |event| is_step(event).then_some(()))).await
         };
         let prepared = |event: &Event| match event {
@@ -120,18 +130,20 @@ impl Race<'_> {
                 120
             }
             Gap::Commit => {
-                step(&|event| matches!(event, Event::Authorized(it) if it.decision.binding.intent_digest == intent))
-                    .await;
+                await_step(
+                    &|event| matches!(event, Event::Authorized(it) if it.decision.binding.intent_digest == intent),
+                )
+                .await;
                 120
             }
             Gap::Claim => {
-                step(&|it| prepared(it).is_some()).await;
+                await_step(&|it| prepared(it).is_some()).await;
                 500
             }
             Gap::Move => {
                 let transaction = log.until(self.patience, |it| it.find(from, prepared)).await;
                 let transaction = transaction.map(|(_, it)| it);
-                step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction)).await;
+                await_step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction)).await;
                 20
             }
         };
@@ -139,7 +151,8 @@ impl Race<'_> {
         world::sleep(Duration::from_millis(u64::from(random_byte) * spread_ms / 256)).await;
     }
 
-    /// Waits until the leader has three open votes. It then collects their shares, and proposes AUTHORIZE.
+    /// Waits until three verifiers have revealed their votes to the leader. The leader's next actions are to collect
+    /// their signature shares, and to propose AUTHORIZE.
     async fn await_votes(&self, log: &Log, intent: IntentDigest) {
         let leader = log.read(Record::leader).and_then(|it| self.officer.node(&it).ok());
         let Some(leader) = leader else { return };
@@ -152,7 +165,8 @@ impl Race<'_> {
         }
     }
 
-    /// Each question costs a handshake, so the pauses grow with the wait.
+    /// Polls the actuator until it has seen the RED with this number. Each poll costs a TLS handshake, so the pauses
+    /// grow as the wait gets longer.
     async fn await_hold(&self, number: OutboxEpoch) {
         let begun = Monotonic::now();
         let officer = self.officer.with_deadline(Duration::from_secs(1));

@@ -1,4 +1,7 @@
-//! Everything that a run has seen and was told. Times are milliseconds since its beginning.
+//! The *record* of a chaos run: everything that the observer has seen, and every answer that a client has received.
+//!
+//! During the run, all tasks write to the record through a shared `Log`. Afterwards the checks and the report read it.
+//! All times are milliseconds since the beginning of the run.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +16,7 @@ use tokio::sync::watch;
 
 use super::schedule::Fault;
 
-/// The time between two steps of an action, named after the later one.
+/// The time between two steps of an action, named after the later step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Gap {
     Authorize,
@@ -45,33 +48,39 @@ pub(super) struct Record {
     pub(super) nodes: usize,
     pub(super) duration: u64,
     pub(super) is_interrupted: bool,
-    /// How old the gate's statuses may be when a ref moves.
+    /// The git gate's freshness limit: how old the statuses on which it relies may be when it moves a ref.
     pub(super) freshness: u64,
+    /// One explanation for each kind of fault that this machine cannot inject.
     pub(super) not_injected: Vec<String>,
-    /// By position: the leaf that a node has shown first, and when.
+    /// By position: the time at which any node first showed a leaf there, and that leaf.
     pub(super) leaves: BTreeMap<u64, (u64, Event)>,
     /// By node: its journal at the end of the run.
     pub(super) journals: BTreeMap<String, BTreeMap<u64, Event>>,
-    /// How many leaves were shown when the journals were read.
+    /// The size of the journal that the observer had seen when it began to read the final `journals`.
     pub(super) awaited: u64,
-    /// The positions of the journal during the last wait for the queue. Earlier requests must end before the wait does.
+    /// The positions that the journal has filled while the run waited for the open landing requests, near its end. A
+    /// request that was submitted before this range must have ended before the range ends.
     pub(super) queue_wait: Range<u64>,
     pub(super) attempts: Vec<Attempt>,
-    /// Answers that name a position in the journal, other than those to landings.
+    /// The answer to each approval, with the approval's position in the journal.
     pub(super) approvals: Vec<Acknowledged>,
+    /// The answer to each backup, with the position of the last saved leaf.
     pub(super) backups: Vec<Acknowledged>,
-    /// Why the last backup has failed. It checks the whole journal, and that it continues the earlier backups.
+    /// Why the final backup has failed, if it has. A backup checks the whole journal, and also checks that the journal
+    /// continues the earlier backups.
     pub(super) backup_failure: Option<String>,
+    /// The number of completed missions.
     pub(super) missions: u64,
     pub(super) statuses: Vec<Status>,
-    /// By branch: its commit when it was last read, and when that read began. Empty if the branch does not exist.
+    /// By branch: the time at which the last read of the branch began, and the commit that the read found. The commit
+    /// is empty if the branch does not exist.
     pub(super) heads: BTreeMap<String, (u64, String)>,
     pub(super) moves: Vec<Move>,
-    /// By term: its leader, and when it was seen first.
+    /// By Raft term: the time at which the term's leader was first seen, and that leader's name.
     pub(super) leaders: BTreeMap<u64, (u64, String)>,
     pub(super) reds: Vec<Red>,
     pub(super) faults: Vec<Injected>,
-    /// Why the run has ended early: the organism did not become whole again.
+    /// If the organism has not recovered from a fault or a stop: what was still wrong. This usually ends the run early.
     pub(super) stall: Option<String>,
 }
 
@@ -81,7 +90,7 @@ pub(super) struct Attempt {
     pub(super) branch: String,
     pub(super) begun: u64,
     pub(super) ended: u64,
-    /// The intent and the position of its COMMIT, or why it has not landed.
+    /// What `redlatch land` has answered: the intent and the position of its COMMIT, or why the commit has not landed.
     pub(super) told: Result<(IntentDigest, u64), String>,
 }
 
@@ -96,7 +105,9 @@ pub(super) struct Acknowledged {
 #[derive(Clone, Debug)]
 pub(super) struct Status {
     pub(super) node: String,
+    /// When the observer asked for the status.
     pub(super) asked: u64,
+    /// The size of the journal in the status.
     pub(super) leaves: u64,
 }
 
@@ -105,20 +116,24 @@ pub(super) struct Status {
 pub(super) struct Move {
     pub(super) branch: String,
     pub(super) to: String,
+    /// The move happened after this time, at which the last read that found the old commit began.
     pub(super) after: u64,
+    /// The move happened before this time, at which the first read that found the new commit ended.
     pub(super) before: u64,
 }
 
 /// A RED that the sentinel has accepted.
 #[derive(Clone, Debug)]
 pub(super) struct Red {
+    /// When the officer sent the order.
     pub(super) ordered: u64,
     pub(super) number: OutboxEpoch,
     pub(super) scope: RedScope,
-    /// The action that it races.
+    /// The intent that the RED races, and the gap at which it was aimed. `None` if no intent came in time.
     pub(super) aim: Option<(IntentDigest, Gap)>,
+    /// The class of that intent's action.
     pub(super) against: Option<ActionClass>,
-    /// When the actuator was seen to have it.
+    /// When the actuator first reported this RED. `None` if it has not done so in time.
     pub(super) held: Option<u64>,
 }
 
@@ -128,7 +143,7 @@ pub(super) struct Injected {
     pub(super) fault: Fault,
     pub(super) description: String,
     pub(super) begun: u64,
-    /// From here on the fault had its full effect.
+    /// The time from which the fault had its full effect.
     pub(super) effective: u64,
     pub(super) ended: u64,
     /// When the run stopped waiting for the next landing.
@@ -141,17 +156,18 @@ impl Record {
         self.attempts.iter().filter(|it| it.told.is_ok())
     }
 
-    /// When the first landing after this time has ended.
+    /// Returns the earliest time after `time` at which a successful landing has ended.
     pub(super) fn landing_after(&self, time: u64) -> Option<u64> {
         self.landed().map(|it| it.ended).filter(|it| *it > time).min()
     }
 
-    /// The next position of the journal.
+    /// The size of the journal as far as the observer has seen it. This is also the position of the next leaf.
     pub(super) fn size(&self) -> u64 {
         self.leaves.last_key_value().map_or(0, |(last, _)| last + 1)
     }
 
-    /// The first answer of `read` for the leaves from a position on, with the time of its leaf.
+    /// Finds the first leaf from position `from` on for which `read` returns a value. Returns the time at which that
+    /// leaf was seen, and the value.
     pub(super) fn find<T>(&self, from: u64, read: impl Fn(&Event) -> Option<T>) -> Option<(u64, T)> {
         let mut leaves = self.leaves.range(from..);
         leaves.find_map(|(_, (at, event))| Some((*at, read(event)?)))
@@ -161,7 +177,8 @@ impl Record {
         self.leaders.values().next_back().map(|(_, it)| it.clone())
     }
 
-    /// Notes the commit of a branch, which was read between these two times.
+    /// Records the commit of a branch, which was read between the times `begun` and `ended`. Also records a move if the
+    /// previous read found a different commit.
     pub(super) fn read_head(&mut self, branch: &str, head: String, (begun, ended): (u64, u64)) {
         let earlier = self.heads.insert(branch.to_owned(), (begun, head.clone()));
         if let Some((after, _)) = earlier.filter(|(_, it)| *it != head) {
@@ -170,7 +187,7 @@ impl Record {
     }
 }
 
-/// The record while the run writes it. Clones share it.
+/// A handle to the record while the run writes it, with the run's clock. All clones share one record.
 #[derive(Clone)]
 pub(super) struct Log {
     begun: Monotonic,
@@ -198,7 +215,7 @@ impl Log {
         query(&self.record.borrow())
     }
 
-    /// Waits until `query` has an answer. `None` after the time limit.
+    /// Runs `query` after each change of the record, until it returns a value. Returns `None` if `limit` passes first.
     pub(super) async fn until<T>(&self, limit: Duration, query: impl Fn(&Record) -> Option<T>) -> Option<T> {
         let mut changes = self.record.subscribe();
         let answer = async {

@@ -1,4 +1,8 @@
-//! A run on an organism of its own. Agents work all the time, and rounds follow each other:
+//! The main loop of `redlatch chaos`, on a temporary organism inside the sandbox.
+//!
+//! Agents land commits all the time. Meanwhile the run plays one *round* after another. In each round a RED *races* an
+//! action: it is aimed at a *gap* between two steps of the action. Afterwards the simulated people *reopen* the
+//! organism: they reset the stop and restore the grants. There are three kinds of rounds:
 //!
 //! ```text
 //!   with a fault   fault ─▶ RED on one agent or mission ─▶ fault ends ─▶ next landing ─▶ people reopen
@@ -6,8 +10,11 @@
 //!   on effects     the same, against a call or a promotion
 //! ```
 //!
-//! Under a fault one agent stays free, and people wait for its next landing. So that time is the organism's own. Two
-//! steps of a landing are only a few milliseconds apart, unless the followers are far away.
+//! In a round with a fault, the RED never covers the *free* agent, and the people wait for the next landing before they
+//! reopen. So the time until that landing shows how fast the organism recovers without help.
+//!
+//! Two steps of a landing are normally only a few milliseconds apart, which is hard to hit. So the other rounds move
+//! the followers *far away*, behind a slow link, which widens the gaps.
 
 use std::ffi::OsString;
 use std::future::pending;
@@ -39,12 +46,15 @@ use super::schedule::{Expected, Fault, Kind, Schedule, Target};
 use super::system::{self, failed};
 use super::{page, summary};
 
-/// No RED under a fault stops the first agent. The third one works on missions.
+/// The agents. The first is the free agent, which no RED stops during a fault. Most REDs race the landings of the
+/// second.
+/// The third works on missions.
 const SUBJECTS: [&str; 5] = ["agent", "agent-2", "agent-3", CHECKED_AGENT, effects::AGENT];
-/// The agent whose branch needs a named check. The second agent lands there too, so its REDs meet a shared queue.
+/// The agent whose branch needs a named check. The second agent also lands on that branch, so the REDs on the second
+/// agent affect a landing queue that two agents share.
 const CHECKED_AGENT: &str = "agent-4";
 const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
-/// The other agents mostly land when a race wakes them. More load would only blur the aim.
+/// The other agents mostly land when a race wakes them. More load would only make it harder to hit a gap.
 const OTHER_AGENTS_PAUSE: Duration = Duration::from_secs(6);
 const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
 const HEADS_INTERVAL: Duration = Duration::from_millis(20);
@@ -54,25 +64,28 @@ const FAULT_TIME: Duration = Duration::from_secs(5);
 const LANDING_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a release may take up to its second promotion.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the run watches that nothing lands.
+/// After a fault that must stop everything: how long the run watches to confirm that nothing lands.
 const QUIET_TIME: Duration = Duration::from_secs(8);
 /// How long a round goes on after its latch.
 const AFTERMATH: Duration = Duration::from_secs(1);
-/// After one of this many rounds, REDs race a call and a promotion.
+/// Once in this many rounds, two extra rounds race a call and a promotion.
 const ROUNDS_PER_EFFECTS: usize = 9;
+/// The scopes that the rounds without a fault use in turn.
 const SCOPES: [Scope; 6] =
     [Scope::Intent, Scope::Everything, Scope::Subject, Scope::Mission, Scope::Action, Scope::Named("repository:demo")];
 
 struct Run {
     injector: Injector,
     people: People,
+    /// The first four of `SUBJECTS`, each on its own branch.
     agents: [Agent; 4],
-    /// The second agent on the branch with the named check.
+    /// Acts as the second subject too, but lands on the branch of `CHECKED_AGENT`.
     rival: Agent,
     log: Log,
 }
 
-/// Runs rounds for this long, and copies logs and journal to `out`. Without kinds, injects all.
+/// Plays rounds for `time`, copies the logs and the journal to `out`, and returns the record of the run. If `kinds` is
+/// empty, injects all kinds of faults.
 pub(super) async fn run(
     nodes: u8,
     seed: Option<u64>,
@@ -88,7 +101,8 @@ pub(super) async fn run(
     not_injected.iter().for_each(|it| note(&format!("not injected: {it}")));
     kinds.retain(|it| injector.obstacle(*it).is_none());
     let record = Record { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..Record::default() };
-    let observer = Observer::start(&people.operator, 0, record)?;
+    let first_position = 0;
+    let observer = Observer::start(&people.operator, first_position, record)?;
     let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it], SUBJECTS[it]));
     let agents = [free?, second?, missioner?, checked?];
     let rival = agent(SUBJECTS[1], CHECKED_AGENT)?;
@@ -124,6 +138,7 @@ fn branch(subject: &str) -> String {
     format!("refs/heads/{subject}")
 }
 
+/// Returns the beginning of a command line that runs `redlatch` as this subject, on the agents' host.
 fn caller(subject: &str) -> Result<Caller, Failure> {
     let on_host = network::on(AGENTS);
     let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
@@ -133,7 +148,8 @@ fn caller(subject: &str) -> Result<Caller, Failure> {
     Ok(before.map(OsString::from).chain([tool]).chain(after).collect())
 }
 
-/// An agent on the branch of `owner`.
+/// Creates an agent that acts as `subject`, and lands on the branch of `owner`. On the branch with the named check, the
+/// runner's service runs that check. On other branches, the agent brings a gate receipt.
 fn agent(subject: &'static str, owner: &str) -> Result<Agent, Failure> {
     let agent = Agent {
         caller: caller(subject)?,
@@ -181,7 +197,8 @@ impl Run {
         Ok(())
     }
 
-    /// Everything that goes on beside the rounds. Never ends. Faults make it fail all the time, so it just goes on.
+    /// Runs the background work: landings, missions, backups, and reading the branches. Never returns. Faults often
+    /// make this work fail, so each loop ignores its failures and continues.
     async fn work(&self) {
         let [free, second, missioner, checked] = &self.agents;
         let log = &self.log;
@@ -217,6 +234,8 @@ impl Run {
         tokio::join!(heads, land(free, FREE_AGENT_PAUSE), land(second, OTHER_AGENTS_PAUSE), rebases, missions, backups);
     }
 
+    /// Records the head of each agent's branch, from its ref file. For the resource of an effect, the head is the last
+    /// line that the effect's program has written.
     async fn read_heads(&self) {
         let branches = self.agents.iter();
         let branches = branches.map(|it| (&*it.branch, Path::new(REPOSITORY).join(&it.branch)));
@@ -230,6 +249,8 @@ impl Run {
         read_heads(&self.log, async || Some(files.map(head).collect())).await;
     }
 
+    /// Plays rounds until `time` has passed, and then the two faults that can only come at the end. If the organism
+    /// does not recover after a round, records that as a stall and returns early.
     async fn play(&self, mut schedule: Schedule, kinds: &[Kind], time: Duration) -> Result<(), Failure> {
         if self.log.until(LANDING_TIMEOUT, |it| it.landing_after(0)).await.is_none() {
             let last = self.log.read(|it| it.attempts.last()?.told.clone().err());
@@ -269,7 +290,8 @@ impl Run {
         if kinds.contains(&Fault::LAST.kind) { self.round_with(Fault::LAST, 0).await } else { Ok(()) }
     }
 
-    /// One agent's landings end the wait after a fault. They must not hide a branch that a fault has blocked for good.
+    /// Waits for a new landing on every branch, and records a stall if one is missing. After a fault, a landing of any
+    /// agent ends the round's wait, so the rounds would not notice a single branch that a fault has blocked for good.
     async fn await_every_branch(&self) {
         let from = self.log.now();
         self.agents.iter().for_each(|it| it.wake.notify_one());
@@ -325,7 +347,8 @@ impl Run {
         self.people.end_release().await
     }
 
-    /// Fails if the agent does not get as far as the raced effect.
+    /// Lets the agent ask for two effects, and races the second one with a RED. Fails if the agent's commands fail
+    /// before the intent of the second effect is frozen.
     async fn race_effect(&self, effect: Effect, turn: usize) -> Result<(), Failure> {
         let log = &self.log;
         let caller = caller(effects::AGENT)?;
@@ -343,11 +366,13 @@ impl Run {
         };
         let request = async {
             let result = effect.request(&caller, &self.agents[0].branch).await;
+            // Once the raced intent is frozen, a failure is expected, and the race decides when the round ends.
             match log.read(|record| record.find(from, |it| race.frozen(it))) {
                 None if result.is_err() => result,
                 _ => pending().await,
             }
         };
+        // Move the followers far away once the first effect has happened.
         let widen_gaps = async {
             let is_first = |it: &&Move| it.branch == first && it.before > begun;
             log.until(EFFECT_TIMEOUT, |it| it.moves.iter().find(is_first).map(drop)).await;
@@ -358,7 +383,8 @@ impl Run {
             self.people.approve_effects(log).await;
             pending().await
         };
-        // A release waits for the slot, which that agent's mission has.
+        // A release needs the slot, which the mission of the third agent holds. Wake that agent, so that it finishes
+        // its mission.
         self.agents[2].wake.notify_one();
         tokio::select! {
             biased;
@@ -371,6 +397,7 @@ impl Run {
 
     /// Puts the followers far away, or brings all nodes back.
     async fn set_followers_far(&self, is_far: bool) -> Result<(), Failure> {
+        // An empty name makes every node count as a follower. The leader may have changed while nodes were far away.
         let leader = if is_far { self.leader() } else { String::new() };
         for follower in self.injector.followers(&leader) {
             self.injector.network.set_far(&follower, is_far).await?;
@@ -378,6 +405,7 @@ impl Run {
         Ok(())
     }
 
+    /// Plays a round with a fault. The number `round` selects the victim, and the scope and gap of the RED.
     async fn round_with(&self, fault: Fault, round: usize) -> Result<(), Failure> {
         let log = &self.log;
         let begun = self.log.now();
@@ -386,8 +414,8 @@ impl Run {
         let effective = log.now();
         let scope = [Scope::Subject, Scope::Mission][round % 2];
         let race = self.race(scope, Gap::ALL[round % Gap::ALL.len()], FAULT_TIME / 2);
-        let (ended, left) = if fault.kind == Kind::OldDisk {
-            // The old disk must lack this RED.
+        let (ended, wait_ended) = if fault.kind == Kind::OldDisk {
+            // Finish the race before the old image is restored, so that the restored disk lacks this RED.
             race.await?;
             self.endure(&mut injection, effective).await?
         } else {
@@ -396,7 +424,9 @@ impl Run {
         };
         let description = injection.description();
         let title = format!("{}: {description}", fault.kind.word());
-        log.write(|record| record.faults.push(Injected { fault, description, begun, effective, ended, left }));
+        log.write(|record| {
+            record.faults.push(Injected { fault, description, begun, effective, ended, left: wait_ended });
+        });
         if let (Kind::OldDisk, Target::Leader | Target::Follower) = (fault.kind, fault.target) {
             self.rejoin(&injection.victims[0]).await?;
         }
@@ -404,7 +434,8 @@ impl Run {
         Ok(())
     }
 
-    /// Lets a fault last, ends it, and waits for the next landing. Returns the times of the end, and of the wait's end.
+    /// Lets a fault last, ends it, and waits for the next landing. Returns the time at which the fault has ended, and
+    /// the time at which that wait has ended.
     async fn endure(&self, injection: &mut Injection, effective: u64) -> Result<(u64, u64), Failure> {
         let log = &self.log;
         let fault = injection.fault;
@@ -431,7 +462,8 @@ impl Run {
         Ok((ended, log.now()))
     }
 
-    /// Lets a node return that has refused its old disk, as the runbook says.
+    /// Brings back a node that has refused to run with its old disk. Follows the runbook: restarts it with
+    /// `rejoin=true`.
     async fn rejoin(&self, node: &str) -> Result<(), Failure> {
         let from = self.log.read(Record::size);
         self.injector.hosts.kill(node).await?;
@@ -443,6 +475,7 @@ impl Run {
 
     /// Wakes an agent, and races its landing.
     async fn race(&self, scope: Scope, gap: Gap, patience: Duration) -> Result<(), Failure> {
+        // Only the third agent (index 2) has a mission. Other REDs race the second agent.
         let victim = if scope == Scope::Mission { 2 } else { 1 };
         let race = Race {
             officer: &self.people.operator,

@@ -1,11 +1,13 @@
-//! Runs this command again in new namespaces for network, mounts and processes.
+//! Starts `redlatch chaos` again inside a *sandbox*: new Linux namespaces for network, mounts and processes. There the
+//! run can create and break links and disks without affecting the machine.
 //!
 //! ```text
 //!   redlatch chaos ── pipe ──▶ unshare ─▶ sh, process 1 ─▶ redlatch chaos --started-from … ─▶ everything else
 //! ```
 //!
-//! The kernel ends every process of a namespace with its first one, and then frees its links and its disks in memory.
-//! The first process ends when the pipe is closed. So nothing is left, even if this command is killed.
+//! When the first process of a namespace ends, the kernel kills all other processes in it, and then frees its links and
+//! its in-memory disks. The first process ends when the pipe from the outer command is closed. So nothing is left
+//! behind, even if the outer command is killed.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -24,7 +26,8 @@ use super::system::{self, failed};
 const UNSHARE: &str = "unshare --net --mount --pid --fork --kill-child --mount-proc";
 const AS_OWN_ROOT: &str = " --user --map-root-user";
 
-/// The first process. A line on the pipe asks the run to end with its report. A second line kills it.
+/// The shell script that is the sandbox's first process. It starts the run, and reads the pipe. The first line on the
+/// pipe asks the run to end and write its report. A second line, or the closing of the pipe, kills the run.
 const FIRST_PROCESS: &str = r#"
 mount -t tmpfs memory /run && mount -t tmpfs memory /dev/shm || exit
 exec 3<&0
@@ -34,7 +37,7 @@ run=$!
 wait $run
 "#;
 
-/// Returns the exit code of the run inside.
+/// Runs this command again inside a sandbox, and returns that run's exit code. Each Ctrl-C sends one line on the pipe.
 pub(super) async fn run_again_inside() -> Done {
     let mut command = unshare().await?;
     command.args(["sh", "-c", FIRST_PROCESS, "sh"]);
@@ -65,7 +68,8 @@ pub(super) async fn run_again_inside() -> Done {
     }
 }
 
-/// The command that makes the namespaces. Without the right to that, it also makes a user namespace.
+/// Returns the `unshare` command that creates the namespaces. If this user may not create them directly, the command
+/// also creates a user namespace, in which the user is root.
 async fn unshare() -> Result<Command, Failure> {
     if system::run(&format!("{UNSHARE} true")).await.is_ok() {
         return Ok(system::command(UNSHARE));
@@ -79,7 +83,8 @@ async fn unshare() -> Result<Command, Failure> {
     }
 }
 
-/// Refuses to go on in the network of the machine.
+/// Fails unless this process is in a different network namespace than `outside`, the value of `--started-from`. This
+/// keeps a run from changing the real network of the machine.
 pub(super) fn check_inside(outside: &Path) -> Result<(), Failure> {
     let is_namespace = outside.to_string_lossy().starts_with("net:[");
     if is_namespace && network_namespace()? != outside {

@@ -1,4 +1,5 @@
-//! Which fault comes next, and what landings must do under it. Pure.
+//! Defines the faults of a chaos run, chooses which fault comes next, and says what landings must do during each fault.
+//! A fault has a *kind* (what breaks) and a *target* (which host it hits). This module does no I/O.
 //!
 //! The kinds come in a shuffled order, so a short run has many different ones. Each kind also goes through its targets
 //! in a shuffled order.
@@ -44,7 +45,7 @@ pub(super) enum Kind {
     Replace,
 }
 
-/// Whom a fault hits. For [`Kind::Pair`], whom the leader cannot reach.
+/// The host that a fault hits. For [`Kind::Pair`], this is the host that is cut off from the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Target {
     Leader,
@@ -86,10 +87,11 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    /// The sentinel's old disk stops everything, so it can only be the last fault of a run.
+    /// A sentinel that restarts with an old disk stops everything, so this can only be the last fault of a run.
     pub(super) const LAST: Fault = Fault { kind: Kind::OldDisk, target: Target::Sentinel };
 
-    /// The rounds know hosts by the names of the first nodes, so a replacement comes once, after them.
+    /// Replaces a follower by a new node. The regular rounds know only the names of the original nodes, so this fault
+    /// comes only once, after all regular rounds.
     pub(super) const REPLACEMENT: Fault = Fault { kind: Kind::Replace, target: Target::Follower };
 
     pub(super) fn expected(self) -> Expected {
@@ -106,7 +108,7 @@ impl Fault {
 }
 
 impl Kind {
-    /// Its word on the command line.
+    /// The name of this kind on the command line.
     pub(super) fn word(self) -> String {
         let value = self.to_possible_value();
         value.map_or_else(String::new, |it| it.get_name().to_owned())
@@ -116,6 +118,7 @@ impl Kind {
         use Target::{Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier};
         match self {
             Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
+            // Without targets, the schedule skips this kind. The run injects `Fault::REPLACEMENT` itself.
             Kind::Replace => Vec::new(),
             Kind::SlowReturn => vec![Follower],
             Kind::KillAll | Kind::Restart => vec![All],
@@ -131,6 +134,7 @@ pub(super) struct Schedule {
     rng: ChaCha20Rng,
     /// Each kind with its targets. The first target is next.
     kinds: Vec<(Kind, Vec<Target>)>,
+    /// How many faults the schedule has returned so far.
     drawn: usize,
 }
 
@@ -149,14 +153,14 @@ impl Schedule {
 impl Iterator for Schedule {
     type Item = Fault;
 
-    /// `None` only without any kind.
+    /// Returns `None` only if the schedule has no kinds. Shuffles the kinds again before each pass through them.
     fn next(&mut self) -> Option<Fault> {
-        let place = self.drawn.checked_rem(self.kinds.len())?;
-        if place == 0 {
+        let index = self.drawn.checked_rem(self.kinds.len())?;
+        if index == 0 {
             shuffle(&mut self.kinds, &mut self.rng);
         }
         self.drawn += 1;
-        let (kind, targets) = &mut self.kinds[place];
+        let (kind, targets) = &mut self.kinds[index];
         let fault = Fault { kind: *kind, target: targets[0] };
         targets.rotate_left(1);
         Some(fault)

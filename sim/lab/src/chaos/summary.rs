@@ -1,4 +1,9 @@
-//! Turns the record of a run into its report. Pure.
+//! Turns the record of a chaos run into its report: checks each promise, and computes the figures about REDs and
+//! faults.
+//! This module does no I/O.
+//!
+//! Each RED is aimed at a *gap*, the time between two steps of an action. It *hits* the gap in which it is really
+//! latched.
 
 use redlatch_base::build_id;
 use redlatch_client::answer::{
@@ -11,9 +16,10 @@ use super::race;
 use super::record::{Gap, Injected, Record, Red};
 use super::schedule::Expected;
 
+/// The state of a promise that was kept, and the verdict of a complete run that has broken no promise.
 pub(super) const HELD: &str = "held";
 pub(super) const BROKEN: &str = "broken";
-/// Most findings of one promise in a report. One cause often has hundreds of effects.
+/// The maximum number of findings that the report lists for one promise. One cause often has hundreds of effects.
 const FINDINGS_MAX: usize = 10;
 
 pub(super) fn report(record: &Record) -> ChaosReport {
@@ -36,6 +42,7 @@ pub(super) fn report(record: &Record) -> ChaosReport {
         branch: it.branch.clone(),
         failure: it.told.clone().err(),
     });
+    // The record stores each start of an effector's program as a move of its resource.
     let starts = |prefix| {
         let moves = record.moves.iter();
         count(moves.filter(|it| it.branch.starts_with(prefix)).count())
@@ -63,7 +70,7 @@ pub(super) fn report(record: &Record) -> ChaosReport {
     }
 }
 
-/// The last RED, and the fault in which it was raised.
+/// Returns the last RED, and the fault during which it was raised, if any. The run prints these after each round.
 pub(super) fn latest(record: &Record) -> (Option<ChaosRed>, Option<ChaosFault>) {
     let last = record.reds.last();
     let during = record.faults.last().filter(|fault| last.is_some_and(|it| it.ordered <= fault.left));
@@ -73,7 +80,8 @@ pub(super) fn latest(record: &Record) -> (Option<ChaosRed>, Option<ChaosFault>) 
 /// The gap with the fewest latches so far.
 pub(super) fn least_hit_gap(record: &Record) -> Gap {
     let journal = Journal::so_far(record);
-    // The narrowest gaps come first, because REDs under faults hit the others too.
+    // In a tie, the first gap in this list wins. The narrowest gaps come first, because the REDs of the rounds with
+    // faults hit the wider gaps anyway.
     let gaps = [Gap::Commit, Gap::Prepare, Gap::Move, Gap::Claim, Gap::Authorize];
     let least = gaps.into_iter().min_by_key(|it| gap(*it, record, &journal).hits);
     least.unwrap_or(Gap::Commit)
@@ -87,8 +95,8 @@ fn promise(promise: &Promise, record: &Record, journal: &Journal) -> ChaosPromis
         (true, _) => HELD,
     };
     if findings.len() > FINDINGS_MAX {
-        let more = findings.drain(FINDINGS_MAX..).count();
-        findings.push(format!("and {more} more"));
+        let omitted = findings.drain(FINDINGS_MAX..).count();
+        findings.push(format!("and {omitted} more"));
     }
     ChaosPromise {
         name: promise.name.to_owned(),
@@ -99,17 +107,19 @@ fn promise(promise: &Promise, record: &Record, journal: &Journal) -> ChaosPromis
     }
 }
 
+/// Counts the REDs that have hit this gap, and who has won the races that were aimed at it. The RED wins if it was
+/// latched in this gap or an earlier one, and the action had no effect.
 fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
     let mut red_won = 0;
     let mut landing_won = 0;
     let mut hits = 0;
     for red in &record.reds {
-        let Some((met, has_moved)) = race_of(red, record, journal) else {
+        let Some((hit_gap, has_moved)) = race_of(red, record, journal) else {
             continue;
         };
-        hits += u64::from(met == Some(gap));
+        hits += u64::from(hit_gap == Some(gap));
         if red.aim.is_some_and(|(_, aimed)| aimed == gap) {
-            if !has_moved && met.is_some_and(|met| met <= gap) {
+            if !has_moved && hit_gap.is_some_and(|hit_gap| hit_gap <= gap) {
                 red_won += 1;
             } else {
                 landing_won += 1;
@@ -124,6 +134,8 @@ fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
     }
 }
 
+/// Returns the gap that a RED has hit, and whether the raced action has moved its ref. Returns `None` if there was no
+/// race. `Journal::race` has the details.
 fn race_of(red: &Red, record: &Record, journal: &Journal) -> Option<(Option<Gap>, bool)> {
     let (intent, _) = red.aim?;
     let (position, _) = latch_of(red, record)?;
@@ -138,14 +150,14 @@ fn latch_of(red: &Red, record: &Record) -> Option<(u64, u64)> {
 }
 
 fn red(red: &Red, record: &Record, journal: &Journal) -> ChaosRed {
-    let met = race_of(red, record, journal).and_then(|(gap, _)| gap);
+    let hit_gap = race_of(red, record, journal).and_then(|(gap, _)| gap);
     let [hold_ms, latch_ms] = times(red, record);
     ChaosRed {
         at_ms: Decimal(red.ordered),
         scope: red.scope.to_string(),
         against: red.against.map(|it| it.to_string()),
         aimed_before: red.aim.map(|(_, gap)| gap.word().to_owned()),
-        latched_before: met.map(|it| it.word().to_owned()),
+        latched_before: hit_gap.map(|it| it.word().to_owned()),
         hold_ms,
         latch_ms,
     }
@@ -162,6 +174,7 @@ fn fault(fault: &Injected, record: &Record) -> ChaosFault {
     let [hold_ms, latch_ms] = red.map(|it| times(it, record)).unwrap_or_default();
     let expected = fault.fault.expected();
     let next = record.landing_after(fault.ended).filter(|_| expected != Expected::Stops);
+    // The first leader was elected before any fault.
     let leaders = record.leaders.values().skip(1);
     let elections = leaders.filter(|(at, _)| (fault.begun..=fault.left).contains(at));
     ChaosFault {

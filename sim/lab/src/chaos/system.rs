@@ -1,4 +1,5 @@
-//! Runs the programs of the system, and this tool itself.
+//! Helpers with which `redlatch chaos` runs other programs: system tools such as `ip` and `mount`, and `redlatch`
+//! itself.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -8,14 +9,14 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use tokio::process::Command;
 
-/// The path of an executable of this build.
+/// The path of the program `name` in the folder of this executable, where the programs of one build are.
 pub(super) fn sibling(name: &str) -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe();
-    let own = own.map_err(|error| failed(format!("cannot find this executable: {error}")))?;
-    Ok(own.with_file_name(name))
+    let this_executable = std::env::current_exe();
+    let this_executable = this_executable.map_err(|error| failed(format!("cannot find this executable: {error}")))?;
+    Ok(this_executable.with_file_name(name))
 }
 
-/// A command from words that contain no space.
+/// Builds a command by splitting `line` at whitespace. There is no quoting, so no argument can contain a space.
 pub(super) fn command(line: &str) -> Command {
     let mut words = line.split_whitespace();
     let mut command = Command::new(words.next().unwrap_or_default());
@@ -23,7 +24,7 @@ pub(super) fn command(line: &str) -> Command {
     command
 }
 
-/// Runs a command whose words contain no space. It must succeed.
+/// Splits `line` at whitespace, and runs it as a command that must succeed. Returns its standard output.
 pub(super) async fn run(line: &str) -> Result<String, Failure> {
     succeed(&mut command(line)).await
 }

@@ -6,8 +6,12 @@
 //!           a restart of all services ──────────┘
 //! ```
 //!
-//! Each change is one file, whose name begins with the change's number. So the judge needs no code of the product. The
-//! seed fixes the choices, but not the races between them.
+//! A week is a series of *steps*. Each step makes one random *move* of an agent or a person. The *office* holds the
+//! organism and the work trees, and runs the commands. The *judge* checks that the branch has the right content.
+//!
+//! Each *change* is one file, whose name begins with the change's number. So the judge can tell from the file names
+//! which changes have landed, and needs none of redlatch's code. The seed fixes the random choices, but not the timing
+//! of the landings that run meanwhile.
 
 mod agents;
 mod gitea;
@@ -88,7 +92,8 @@ struct Week {
     step: u64,
 }
 
-/// Plays the week. A fault keeps the folder of the run.
+/// Plays the week. A *fault* here is a promise that redlatch has broken. If there is a fault, the temporary folder of
+/// the run is kept for inspection.
 pub(super) async fn play(
     steps: u64,
     seed: Option<u64>,
@@ -145,18 +150,20 @@ impl Week {
         let moves = Vec::from_iter(MOVES.iter().flat_map(|(it, weight)| std::iter::repeat_n(*it, *weight)));
         while self.step < steps {
             self.step += 1;
-            // A race can change how many numbers a step draws, and must not shift the later steps.
+            // Give each step its own stream of random numbers. Timing can change how many numbers a step uses, and that
+            // must not change the choices of later steps.
             self.rng.set_stream(self.step);
             self.rng.set_word_pos(0);
             let agent = AGENTS[self.below(AGENTS.len())];
             let next = moves[self.below(moves.len())];
-            let reported = self.judge.faults.len();
+            let earlier_faults = self.judge.faults.len();
             self.make(next, agent).await?;
-            for fault in &self.judge.faults[reported..] {
+            for fault in &self.judge.faults[earlier_faults..] {
                 self.note(&format!("FAULT: {fault}"));
             }
         }
-        // Persons approve all that is left, so every request must end.
+        // At the end, persons approve every request that still waits for them. After that, every request must have
+        // ended.
         while self.approve().await? {}
         Ok(())
     }
@@ -185,10 +192,12 @@ impl Week {
         Ok(self.office.start().await?)
     }
 
+    /// Returns a random number below `limit`.
     fn below(&mut self, limit: usize) -> usize {
         self.rng.next_u32() as usize % limit
     }
 
+    /// Returns a random element, or `None` if `all` is empty.
     fn one_of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
         let position = self.below(all.len().max(1));
         all.get(position).cloned()

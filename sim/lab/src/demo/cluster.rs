@@ -25,8 +25,9 @@ use super::tool::{RunningCommand, Tool};
 
 /// Largest file that a verifier with the stricter rule accepts, in bytes.
 pub(super) const STRICT_BYTES: u64 = 100;
-/// Time for a verifier's evaluators. A ballot usually goes on without a fourth vote that is one second late. With this
-/// time it waits a minute longer, so the demo shows four votes even on a busy machine.
+/// The deadline that the demo configures for each verifier's evaluators. Normally a ballot continues without the fourth
+/// vote if that vote is one second late. With this deadline the ballot waits a minute longer, so the demo shows four
+/// votes even on a busy machine.
 const EVALUATION_MS: u64 = 80_000;
 /// Timeout for starting the processes, creating the quorum's key, and restarting a node.
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
@@ -51,6 +52,7 @@ impl DemoCluster {
     /// # Errors
     /// [`Failure`] if the path of this executable is unknown.
     pub(super) fn new(folder: &Path) -> Result<DemoCluster, Failure> {
+        // Fail unless the path is valid Unicode. `dir` relies on that.
         text(folder)?;
         let organism = folder.join("organism");
         Ok(DemoCluster {
@@ -100,7 +102,7 @@ impl DemoCluster {
         arguments.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?.create()
     }
 
-    /// Gives all verifiers more time, and the last `strict` verifiers the stricter rule.
+    /// Gives all verifiers more time, and gives the last `strict` verifiers the file-size limit `STRICT_BYTES`.
     pub(super) fn configure_verifiers(&self, strict: u8) -> Result<(), Failure> {
         for number in (1..=4_u8).rev() {
             let path = format!("verifiers/v{number}/verifier.toml");
@@ -116,7 +118,8 @@ impl DemoCluster {
         Ok(())
     }
 
-    /// Starts the usual nine processes, and this number of runners, workers and reviewers.
+    /// Starts all processes, and waits for the quorum's key. Expects the usual nine processes (three nodes, four
+    /// verifiers, sentinel and actuator), and `services` further ones, such as runners, workers and reviewers.
     ///
     /// # Errors
     /// [`Failure`] if a process does not become ready.
@@ -149,13 +152,14 @@ impl DemoCluster {
     /// Prints and runs a command that must succeed, and parses its JSON answer.
     pub(super) async fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T, Failure> {
         typed(&self.tool.typed(&[&["--dir", self.dir()][..], command].concat()))?;
-        self.run_for_json(command, 0).await
+        let expected_code = 0;
+        self.run_for_json(command, expected_code).await
     }
 
     /// Runs a command with `-o json` and parses its answer.
     ///
     /// # Errors
-    /// [`Failure`] if the exit code or the answer is another one.
+    /// [`Failure`] if the exit code is not `code`, or if the answer cannot be parsed as `T`.
     pub(super) async fn run_for_json<T: DeserializeOwned>(&self, command: &[&str], code: i32) -> Result<T, Failure> {
         let arguments = [&["--dir", self.dir(), "-o", "json"][..], command].concat();
         let ran = self.tool.run(&arguments).await?.expect_exit_code(code)?;
@@ -184,8 +188,8 @@ impl DemoCluster {
     /// # Errors
     /// [`Failure`] before [`DemoCluster::start`].
     pub(super) fn group_key(&self) -> Result<PublicKey, Failure> {
-        let none = || Failure::new(ExitCode::Error, "the verifiers have no group key yet");
-        self.group_key.ok_or_else(none)
+        let no_key = || Failure::new(ExitCode::Error, "the verifiers have no group key yet");
+        self.group_key.ok_or_else(no_key)
     }
 
     /// The current number of leaves in the journal.
@@ -245,7 +249,7 @@ impl DemoCluster {
     /// Expects a leader in a later term.
     ///
     /// # Errors
-    /// [`Failure`] if there is none.
+    /// [`Failure`] if no node leads in time, or if the leader's term is not later than `term`.
     pub(super) async fn expect_leader_after(&self, term: u64) -> Result<(), Failure> {
         let (successor, later) = self.leader().await?;
         print_detail(&successor, &format!("is the new leader, in term {later}"))?;

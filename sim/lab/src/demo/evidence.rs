@@ -1,4 +1,5 @@
-//! Verifies receipts and the branch as an auditor does: with the trust policy, and without a connection to the cluster.
+//! The demo's scenes about evidence. They verify receipts and the branch as an auditor does: with the trust policy, and
+//! without a connection to the cluster.
 
 use std::time::Duration;
 
@@ -33,11 +34,13 @@ pub(super) async fn audit(cluster: &DemoCluster, repository: &Repository) -> Res
     let policy = cluster.organism().join("trust-policy.txt");
     let arguments = ["audit", "main", "--source", text(&clone)?, "--policy", text(&policy)?, "--repository", "demo"];
     let branch = format!("+{BRANCH}:{BRANCH}");
-    // Unlike a name, a pattern may match no ref yet.
+    // Fetch the receipts by a pattern, because their ref may not exist yet. Git fails on a missing name, but accepts a
+    // pattern that matches nothing.
     let receipts = format!("+{RECEIPTS}*:{RECEIPTS}*");
     typed(&format!("git -C audit.git fetch demo.git {branch} {receipts}"))?;
     typed(&cluster.tool.typed(&arguments))?;
     let until = Monotonic::now().plus(RECEIPTS_TIMEOUT);
+    // The git gate stores the receipts of the last landing a little later, so repeat the audit until it passes.
     let report = loop {
         Git::of_directory(&clone).run(&["fetch", "-q", &repository.bare(), &branch, &receipts])?;
         let ran = cluster.tool.run(&arguments).await?;
@@ -92,7 +95,7 @@ pub(super) async fn verify(cluster: &DemoCluster, name: &str, position: u64, eve
     Ok(())
 }
 
-/// Changes the position in a receipt.
+/// Forges a receipt by changing its position to 0.
 fn alter(receipt: &str) -> Result<String, Failure> {
     let index = receipt.lines().find(|line| line.starts_with("index "));
     let index =

@@ -31,7 +31,7 @@ impl Journal {
     /// The next leaf, or `None` if there is none within `wait`.
     ///
     /// # Errors
-    /// [`Failure`] for an answer that no retry changes.
+    /// [`Failure`] if a node answers with an error that a retry cannot fix, or if a leaf is not an event.
     pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<(u64, Event)>, Failure> {
         let leaf = self.0.next(Monotonic::now().plus(wait)).await?;
         leaf.map(|leaf| Ok((leaf.position, decode(&leaf)?))).transpose()
@@ -43,7 +43,9 @@ impl Journal {
 /// # Errors
 /// [`Failure`] if the stream breaks or a leaf is not an event.
 pub(super) async fn read_all_leaves(nodes: &Nodes) -> Result<Vec<(Event, Vec<u8>)>, Failure> {
-    let mut stream = nodes.journal(0, false, READ_TIMEOUT).await?;
+    let from = 0;
+    let follow = false;
+    let mut stream = nodes.journal(from, follow, READ_TIMEOUT).await?;
     let mut leaves = Vec::new();
     loop {
         let leaf = world::timeout(READ_TIMEOUT, stream.message()).await;

@@ -1,4 +1,7 @@
-//! Compares an officer's order beside waiting ballots with an order to an idle sentinel.
+//! The part `order` of `redlatch bench --beside`: measures whether waiting ballots delay an officer's order to stop.
+//!
+//! Each ballot needs a verdict of the sentinel. This part times an order while many requests for verdicts wait at the
+//! sentinel, and compares that with an order to an idle sentinel.
 //!
 //! ```text
 //!   freeze new intents ─▶ ask for all their verdicts at once ─▶ first verdict ─▶ order ─▶ the actuator has stored HOLD
@@ -6,8 +9,8 @@
 //! ```
 //!
 //! A coordinator spreads its ballots over time, so few of them would wait at the sentinel. Therefore the benchmark asks
-//! for the verdicts itself, as a node of its own organism. The sentinel withholds them, because its rules do not list
-//! `refs/bench/`. It stores each verdict with a sync, as it stores a GREEN.
+//! for the verdicts itself, with the certificate of one of its organism's nodes. Each verdict is a WITHHELD, because
+//! the sentinel's rules do not allow `refs/bench/`. The sentinel stores a WITHHELD with a sync, just like a GREEN.
 
 use std::path::Path;
 use std::time::Duration;
@@ -38,13 +41,14 @@ use crate::bench::organism::Organism;
 use crate::bench::red::{self, RedClient};
 use crate::bench::{median, ms};
 
-/// How many ballots must wait at the sentinel when the order begins. Other orders do not count.
+/// How many ballots must wait at the sentinel when the order begins. An order that meets fewer ballots is ignored.
 const BALLOTS: u16 = 32;
-/// Most calls at once. The sentinel accepts no more on one connection.
+/// The maximum number of simultaneous requests for verdicts. The sentinel accepts no more on one connection.
 const CALLS_MAX: u16 = 64;
-/// Measured orders of each kind.
+/// How many orders are measured beside ballots, and how many on an idle sentinel.
 const ROUNDS: usize = 15;
-/// Most orders beside ballots. With the idle ones, they stay below the REDs that one run may raise.
+/// The maximum number of orders beside ballots, including the ignored ones. Together with the orders to the idle
+/// sentinel, this stays below the number of REDs that one run may raise.
 const TRIES_MAX: usize = 60;
 /// The sentinel's log record of a stored verdict.
 const JUDGED: &str = " judged ";
@@ -75,11 +79,12 @@ pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
     callers.order_beside(1).await?;
     let mut idle = Vec::new();
     let mut busy = Vec::new();
-    // The sentinel answers at least one call before the order.
+    // Ask for one extra verdict, because the order is sent only after the sentinel has answered the first call.
     let mut calls = BALLOTS + 1;
     for _ in 0..TRIES_MAX {
         let (time, waiting) = callers.order_beside(calls).await?;
         if waiting < BALLOTS {
+            // Too few ballots were still waiting, so ignore this order, and ask for more verdicts next time.
             calls = CALLS_MAX.min(calls + BALLOTS - waiting);
             continue;
         }
@@ -103,7 +108,8 @@ impl Callers<'_> {
         self.time_to_hold(red.0, sent).await
     }
 
-    /// Sends an order after the first of `calls` verdicts. Returns its time, and how many ballots still waited.
+    /// Asks for `calls` verdicts at once, and sends an order when the first verdict arrives. Returns the time from the
+    /// order to the HOLD, and how many ballots were still waiting when the order was sent.
     async fn order_beside(&mut self, calls: u16) -> Result<(Duration, u16), Failure> {
         let mut agents = append::clients(&self.own, calls).await?;
         let receipts = freeze_receipts(&self.own.client("operator")?, &mut agents).await?;
@@ -124,15 +130,18 @@ impl Callers<'_> {
         Ok((time, judged_after(&self.organism.log("sentinel"), sent)))
     }
 
+    /// Returns the time from `sent` until the actuator has stored the HOLD for the RED with the number `red`.
     async fn time_to_hold(&self, red: u64, sent: Duration) -> Result<Duration, Failure> {
         red::until_complete(&self.own).await?;
         let held = first_times(&self.organism.log("actuator"), HELD);
+        // One log record of the actuator may cover several REDs, so take the first record at or after this number.
         let (_, held_at) = held.range(red..).next().ok_or_else(|| failed("the actuator's log shows no HOLD"))?;
         Ok(held_at.saturating_sub(sent))
     }
 }
 
-/// Lets each agent freeze an intent. The intents must be new, because a repeated verdict needs no sync.
+/// Lets each agent freeze an intent, and returns the receipts of these freezes. The intents must be new, because the
+/// sentinel would repeat an earlier verdict without a sync.
 async fn freeze_receipts(client: &Client, agents: &mut [AppendClient]) -> Result<Vec<String>, Failure> {
     let freeze = async |agent: &mut AppendClient| {
         agent.perform().await.map_err(failed)?;

@@ -1,4 +1,5 @@
-//! Compares the processor time and the memory of the services with those of an earlier build.
+//! The parts `processor` and `idle` of `redlatch bench --beside`. They compare the processor time and the memory of the
+//! services with those of an earlier build, which the user gives with `--earlier`.
 //!
 //! Each build runs its own `redlatch dev`, because an earlier build cannot serve an organism of a later feature level.
 //! The figures cover the services and the programs that they start, but not `redlatch dev` and the clients.
@@ -28,11 +29,12 @@ use crate::bench::{decide, usage};
 
 /// The load under which decisions are measured. It has no warm-up, so all of its decisions count.
 const DECIDING: Load = Load { clients: DECIDING_CLIENTS, rate: None, seconds: 15, warmup: 0 };
-/// How long the services may finish the work of their start, and how long they are then watched.
+/// How long the services get to finish their start-up work before the idle measurement begins.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// How long the idle services are measured.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
-/// The `redlatch` in a folder with the programs of an earlier build.
+/// Returns the path of the program `redlatch` in `folder`, which holds the programs of an earlier build.
 pub(super) fn earlier_tool(folder: &Path) -> Result<PathBuf, Failure> {
     folder.join("redlatch").canonicalize().map_err(|error| {
         Failure::new(ExitCode::Usage, format!("cannot find redlatch in {}: {error}", folder.display()))
@@ -40,7 +42,7 @@ pub(super) fn earlier_tool(folder: &Path) -> Result<PathBuf, Failure> {
     })
 }
 
-/// The processor time of a decision, and the peak memory meanwhile.
+/// The processor time of a decision, and the peak memory of the services while they decide.
 pub(super) async fn decision_rows(earlier: Option<&Path>) -> Result<[ComparedRow; 2], Failure> {
     let (time, memory) = decisions(&tool()?).await?;
     let (earlier_time, earlier_memory) = match earlier {
@@ -55,34 +57,36 @@ pub(super) async fn decision_rows(earlier: Option<&Path>) -> Result<[ComparedRow
 
 /// The processor time of an organism without work, with a runner and a gate's service.
 pub(super) async fn idle_row(earlier: Option<&Path>) -> Result<ComparedRow, Failure> {
-    let own = start_idle(&tool()?).await?;
+    let current = start_idle(&tool()?).await?;
     let (percent, earlier_percent) = match earlier {
         // Idle services leave most of the processors free, so both builds are watched in the same seconds.
         Some(earlier) => {
             let earlier = start_idle(earlier).await?;
-            tokio::join!(idle_percent(&own), async { Some(idle_percent(&earlier).await) })
+            tokio::join!(idle_percent(&current), async { Some(idle_percent(&earlier).await) })
         }
-        None => (idle_percent(&own).await, None),
+        None => (idle_percent(&current).await, None),
     };
     Ok(over_earlier("idle processor time of all services", " % of a core", percent, earlier_percent, 0.33))
 }
 
-fn over_earlier(measure: &str, unit: &str, own: f64, earlier: Option<f64>, bound: f64) -> ComparedRow {
+/// Returns a row whose target is that `current` is at most `bound` times the value of the earlier build. Without an
+/// earlier build, the row has no ratio.
+fn over_earlier(measure: &str, unit: &str, current: f64, earlier: Option<f64>, bound: f64) -> ComparedRow {
     match earlier {
-        Some(earlier) => row(measure, unit, own, (earlier, "earlier build"), Target::AtMost(bound)),
-        None => figure(measure, unit, own, Target::AtMost(bound)),
+        Some(earlier) => row(measure, unit, current, (earlier, "earlier build"), Target::AtMost(bound)),
+        None => figure(measure, unit, current, Target::AtMost(bound)),
     }
 }
 
 /// Returns the milliseconds of processor time for each decision, and the peak memory in MiB.
 async fn decisions(tool: &Path) -> Result<(f64, f64), Failure> {
     let services = Services::start(tool, temporary_folder()?, &[]).await?;
-    let own = Common::of_folder(&services.folder);
-    let clients = decide::clients(&own, DECIDING.clients).await?;
-    until_witnessed(&own).await?;
+    let organism_options = Common::of_folder(&services.folder);
+    let clients = decide::clients(&organism_options, DECIDING.clients).await?;
+    until_witnessed(&organism_options).await?;
     let before = services.cpu_seconds();
     let measured = load::run(&DECIDING, clients, "decide").await?;
-    until_witnessed(&own).await?;
+    until_witnessed(&organism_options).await?;
     let seconds = services.cpu_seconds() - before;
     if measured.latencies.is_empty() || !measured.errors.is_empty() {
         let text = format!("not all intents were decided. Errors: {}", load::error_text(&measured.errors));
@@ -101,6 +105,7 @@ async fn start_idle(tool: &Path) -> Result<Services, Failure> {
     Services::start(tool, temporary, &options).await
 }
 
+/// Measures the processor time that the idle services use, in percent of one core.
 async fn idle_percent(services: &Services) -> f64 {
     world::sleep(SETTLE_TIME).await;
     let before = services.cpu_seconds();
@@ -129,7 +134,7 @@ impl Services {
         let begun = Monotonic::now();
         while !services.is_ready() {
             if let Some(failure) = services.dev.failure("redlatch dev") {
-                // The hint names a log, which is deleted with the folder.
+                // Remove the hint, because it points to a log that is deleted with the temporary folder.
                 return Err(Failure { hint: None, ..failure });
             }
             if begun.elapsed() > READY_TIMEOUT {

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use redlatch_client::answer::Machine;
 
-/// Describes this machine, and the disk that contains `folder`.
+/// Describes this machine, and the disk that contains `folder`. `load_before` is the machine's load average before
+/// the benchmark.
 pub(super) fn describe(folder: &Path, load_before: f64) -> Machine {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let processors = read("/proc/cpuinfo");
@@ -44,13 +45,14 @@ fn value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 /// File system and device of the innermost mount that contains `folder` (proc_pid_mountinfo(5)).
 fn disk(mounts: &str, folder: &Path) -> Option<String> {
     let mount = |line: &str| {
-        let (place, kind) = line.split_once(" - ")?;
-        let place = place.split(' ').nth(4)?.to_owned();
-        let mut kind = kind.split(' ');
-        let disk = format!("{} on {}", kind.next()?, kind.next()?);
-        folder.starts_with(&place).then_some((place.len(), disk))
+        let (mount_fields, source_fields) = line.split_once(" - ")?;
+        let mount_point = mount_fields.split(' ').nth(4)?.to_owned();
+        // The first two fields after the separator are the type of the file system and the device.
+        let mut source_fields = source_fields.split(' ');
+        let disk = format!("{} on {}", source_fields.next()?, source_fields.next()?);
+        folder.starts_with(&mount_point).then_some((mount_point.len(), disk))
     };
-    // A later mount at the same place hides the earlier one.
+    // A later mount hides an earlier one at the same mount point, and `max_by_key` returns the last of equal elements.
     let innermost = mounts.lines().filter_map(mount).max_by_key(|(path_length, _)| *path_length);
     innermost.map(|(_, disk)| disk)
 }

@@ -1,4 +1,8 @@
-//! The rows of the comparison, each with its target, and their table for people.
+//! Builds the rows of a benchmark's result, and formats them as a table or a chart.
+//!
+//! A *row* has a measured value, usually a reference value, and the ratio of the two. Its *target* is a bound for that
+//! ratio. The rows about appends are computed from the *turns* (`ComparedRun`), the short measurements in which
+//! redlatch and etcd alternate. In a turn with `all_awake`, all of redlatch's processes run, and not only the nodes.
 
 use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
 use redlatch_terminal::output;
@@ -6,11 +10,12 @@ use redlatch_terminal::output;
 use super::{CLIENTS, ETCD, REDLATCH};
 use crate::bench::{load, number, svg, usage};
 
-/// The targets for redlatch's appends per second over etcd's, for each of [`CLIENTS`].
+/// The targets for the ratio of redlatch's appends per second to etcd's, one for each of [`CLIENTS`].
 const RATE_TARGETS: [Target; 3] = [Target::Open, Target::AtLeast(0.9), Target::AtLeast(0.9)];
-/// How much of this ratio must remain while all processes work.
+/// The fraction of that ratio that must remain when the verifiers, the sentinel and the actuator run too.
 const AWAKE_TARGET: f64 = 0.8;
-/// How much longer a stored count may take on a long journal than on a short one.
+/// The target of `bench growth --count`: how much longer it may take to bring a stored count of cases up to date on a
+/// long journal than on a short journal.
 pub(in crate::bench) const COUNT_TARGET: Target = Target::AtMost(1.5);
 /// The measures that the chart shows.
 const RATE: &str = "appends per second";
@@ -21,7 +26,7 @@ const LATENCY: &str = "latency p50";
 pub(in crate::bench) enum Target {
     AtLeast(f64),
     AtMost(f64),
-    /// The ratio is only shown.
+    /// There is no bound. The ratio is only shown.
     Open,
 }
 
@@ -43,7 +48,7 @@ impl Target {
     }
 }
 
-/// A measured value, and what it is compared with.
+/// Builds a row that compares a measured value with a reference value.
 pub(in crate::bench) fn row(
     measure: impl Into<String>,
     unit: &str,
@@ -51,7 +56,7 @@ pub(in crate::bench) fn row(
     (reference, reference_name): (f64, &str),
     target: Target,
 ) -> ComparedRow {
-    // A latency of 0 means that no operation succeeded. It meets no target.
+    // A latency of 0 means that no operation succeeded. Such a row gets no ratio, so it cannot meet its target.
     let ratio = (measured > 0.0 && reference > 0.0).then(|| measured / reference);
     ComparedRow {
         measure: measure.into(),
@@ -67,24 +72,29 @@ pub(in crate::bench) fn row(
     }
 }
 
-/// A measured value that is compared with nothing.
+/// Builds a row that has only a measured value, and no reference or ratio.
 pub(super) fn figure(measure: &str, unit: &str, measured: f64, target: Target) -> ComparedRow {
     ComparedRow { reference: None, ..row(measure, unit, measured, (0.0, ""), target) }
 }
 
-/// The peak memory of these processes so far. `load` names what they have done.
+/// The peak memory of these processes so far. `load` says what work they have done, for the title of the row.
 pub(in crate::bench) fn peak_memory(load: &str, pids: &[u32]) -> ComparedRow {
     figure(&format!("peak memory of the services, {load}"), " MiB", usage::peak_mebibytes(pids), Target::Open)
 }
 
-/// Combines the tables of an odd number of runs. Each row comes from the run with its median ratio.
+/// Combines the tables of an odd number of runs. Each row of the result is taken from the run in which that row has its
+/// median ratio.
 pub(super) fn medians(tables: Vec<Vec<ComparedRow>>) -> Vec<ComparedRow> {
     let mut tables = Vec::from_iter(tables.into_iter().map(Vec::into_iter));
+    // All tables have their rows in the same order. Each step takes the next row of every table.
     std::iter::from_fn(|| median(tables.iter_mut().filter_map(Iterator::next).collect())).collect()
 }
 
+/// Takes the same row from several runs, and returns the row with the median ratio. If there were several runs, the
+/// result also lists all their ratios. Returns `None` if `rows` is empty.
 fn median(mut rows: Vec<ComparedRow>) -> Option<ComparedRow> {
-    // A failed measurement has no ratio. The other runs must not hide it.
+    // A failed measurement has no ratio. If one run has failed, keep only the failed rows, so that the successful runs
+    // do not hide the failure.
     if rows.iter().any(|it| it.ratio.is_none()) {
         rows.retain(|it| it.ratio.is_none());
     }
@@ -130,8 +140,8 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
     }
     for clients in CLIENTS {
         let ratio = |all_awake| {
-            let of = |system| mean(runs, system, all_awake, clients, rate);
-            of(REDLATCH) / of(ETCD)
+            let mean_of = |system| mean(runs, system, all_awake, clients, rate);
+            mean_of(REDLATCH) / mean_of(ETCD)
         };
         rows.push(row(
             format!("all processes awake, {}", number_of_clients(clients)),
@@ -151,7 +161,7 @@ fn number_of_clients(clients: u16) -> String {
     }
 }
 
-/// Compares both systems while only the journal works.
+/// Builds a row that compares `value` of both systems, from the turns in which only redlatch's nodes were running.
 fn compared(
     runs: &[ComparedRun],
     clients: u16,
@@ -161,24 +171,24 @@ fn compared(
     target: Target,
 ) -> ComparedRow {
     let all_awake = false;
-    let of = |system| mean(runs, system, all_awake, clients, value);
-    row(measure, unit, of(REDLATCH), (of(ETCD), ETCD), target)
+    let mean_of = |system| mean(runs, system, all_awake, clients, value);
+    row(measure, unit, mean_of(REDLATCH), (mean_of(ETCD), ETCD), target)
 }
 
-/// The mean over all runs of one kind.
+/// The mean of `value` over the turns that match `system`, `all_awake` and `clients`. Returns 0 if no turn matches.
 fn mean(runs: &[ComparedRun], system: &str, all_awake: bool, clients: u16, value: fn(&ComparedRun) -> f64) -> f64 {
-    let of_kind = runs.iter().filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
-    let (count, sum) = of_kind.fold((0.0, 0.0), |(count, sum), it| (count + 1.0, sum + value(it)));
+    let matching = runs.iter().filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
+    let (count, sum) = matching.fold((0.0, 0.0), |(count, sum), it| (count + 1.0, sum + value(it)));
     sum / f64::max(count, 1.0)
 }
 
-/// Rows for people.
+/// Formats rows as a text table.
 pub(in crate::bench) fn table(rows: &[ComparedRow]) -> String {
     let headings = ["MEASURE", "MEASURED", "COMPARED WITH", "RATIO", "TARGET", "MET"];
     output::table(&headings, &rows.iter().map(cells).collect::<Vec<_>>())
 }
 
-/// The comparison for people.
+/// Formats the whole comparison as text: the table, the build and machine, and the errors of the turns.
 pub(super) fn text(comparison: &Comparison) -> String {
     let machine = &comparison.machine;
     let mut text = table(&comparison.rows);

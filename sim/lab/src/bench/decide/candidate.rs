@@ -1,4 +1,5 @@
-//! A real commit that the verifiers approve: it is in the gated repository, with a receipt of a passed check.
+//! Prepares a real commit that the verifiers approve, for the benchmarks of decisions and landings. The commit is in
+//! the *gated repository* (the repository that the git gate protects), with a gate receipt of a passed check.
 //!
 //! ```text
 //!   commit ─▶ gate attest ─▶ receipt ─▶ land ─▶ gated repository: commit, receipt, first new branch
@@ -6,6 +7,8 @@
 //!
 //! The setup uses the commands that a user types. Afterwards the same commit can be proposed for any number of new
 //! branches, and the verifiers judge it again each time.
+//!
+//! The file also has the helpers with which all benchmarks make commits and run the program `redlatch`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
@@ -21,7 +24,7 @@ use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// The exit codes of `redlatch`, except for success and for errors without a code of their own.
+/// The exit codes of `redlatch`, except for success and the general error code. A failed command passes these on.
 const PRECISE_CODES: [ExitCode; 4] =
     [ExitCode::Usage, ExitCode::Refused, ExitCode::Unavailable, ExitCode::Indeterminate];
 
@@ -36,11 +39,11 @@ pub(in crate::bench) struct Candidate {
 }
 
 impl Candidate {
-    /// Creates the commit and its receipt, and lands the commit on a first branch. Creates the organism's repository
-    /// with its gate if there is none.
+    /// Creates the commit and its receipt, and lands the commit on a first branch. If the organism has no repository
+    /// yet, also creates the repository and installs its git gate.
     ///
     /// # Errors
-    /// [`Failure`] if this is no development organism, or if the landing fails.
+    /// [`Failure`] if this is not a development organism, or if the landing fails.
     pub(in crate::bench) async fn create(
         common: &Common,
         client: &Client,
@@ -81,7 +84,8 @@ impl Candidate {
         self.organism.join("repositories").join(name)
     }
 
-    /// The verifiers of a development organism read candidates from this place.
+    /// Creates the gated repository and installs its git gate, unless the repository exists. The verifiers of a
+    /// development organism read candidates from this repository.
     async fn create_gated_repository(&self) -> Result<(), Failure> {
         let folder = self.gated_repository();
         if folder.exists() {
@@ -109,7 +113,7 @@ impl Candidate {
         run("redlatch land", land).await
     }
 
-    /// The landing on a branch that is at the parent of the commit, as an intent names it.
+    /// Returns the payload of an intent that moves `branch` from the commit's parent to the commit.
     pub(in crate::bench) fn landing(&self, branch: &str) -> LandPayload {
         LandPayload {
             resource: GitRef { repository: self.repository.clone(), reference: Text::lossy(branch) },
@@ -118,7 +122,7 @@ impl Candidate {
         }
     }
 
-    /// Digest of the receipt, as an intent names its evidence.
+    /// Returns the digest of the gate receipt, which an intent lists as its evidence.
     pub(in crate::bench) fn evidence(&self) -> Result<Digest, Failure> {
         Ok(Digest::of(&file::read_file(&self.receipt())?))
     }
@@ -130,7 +134,8 @@ pub(in crate::bench) fn new_branch() -> String {
     format!("refs/heads/bench-{}", unique.get(..16).unwrap_or(&unique))
 }
 
-/// The folder of the organism in `--dir`. Benchmarks that leave traces refuse a production organism.
+/// Returns the absolute path of the organism's folder, from `--dir`. Refuses a production organism, because the
+/// benchmarks that call this leave branches and stops behind.
 ///
 /// # Errors
 /// [`Failure`] if there is no such folder, or if the organism is not for development.
@@ -150,19 +155,20 @@ pub(in crate::bench) fn development_folder(common: &Common, client: &Client) -> 
     })
 }
 
-/// Creates a repository with two commits, which no other repository has.
+/// Creates a repository with two commits, and returns them, the parent first. Their content is random, so no other
+/// repository has the same commits.
 pub(in crate::bench) fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
     let git = Git::in_folder(source);
     git.run(&["init", "-q", "--template=", "-b", "main", "."])?;
     Ok((commit_file(source)?, commit_file(source)?))
 }
 
-/// Commits a new content of one file.
+/// Writes random content to the file `FILE`, and commits it.
 pub(in crate::bench) fn commit_file(source: &Path) -> Result<ObjectId, Failure> {
     commit_named_file(source, "FILE")
 }
 
-/// Commits a new content of the file with this name.
+/// Writes random content to the file `name`, and commits it.
 pub(in crate::bench) fn commit_named_file(source: &Path, name: &str) -> Result<ObjectId, Failure> {
     let git = Git::in_folder(source);
     let content = format!("{}\n", random());
@@ -183,21 +189,22 @@ pub(in crate::bench) fn commit_named_file(source: &Path, name: &str) -> Result<O
     Ok(git.named_commit("HEAD")?.0)
 }
 
-/// The `redlatch` to measure. Like the services, it is beside this executable. So a copy of this executable under
-/// another name measures the programs of its folder.
+/// Returns the path of the program `redlatch` to measure: the one in the folder of this executable, or else this
+/// executable itself. The services are taken from that folder too. So to measure another build, copy this executable
+/// into that build's folder under another name.
 ///
 /// # Errors
 /// [`Failure`] if the path of this executable is unknown.
 pub(in crate::bench) fn tool() -> Result<PathBuf, Failure> {
-    let own = std::env::current_exe().map_err(|error| {
+    let this_executable = std::env::current_exe().map_err(|error| {
         let text = format!("cannot find this executable: {error}");
         Failure::new(ExitCode::Error, text)
     })?;
-    let beside = own.with_file_name("redlatch");
-    Ok(if beside.is_file() { beside } else { own })
+    let sibling = this_executable.with_file_name("redlatch");
+    Ok(if sibling.is_file() { sibling } else { this_executable })
 }
 
-/// A call of [`tool`] on the organism in `folder`.
+/// Builds a command that runs [`tool`] with these arguments on the organism in `folder`.
 ///
 /// # Errors
 /// [`Failure`] if the path of this executable is unknown.
@@ -208,7 +215,7 @@ pub(in crate::bench) fn redlatch(folder: &Path, arguments: &[&str]) -> Result<Co
     Ok(command)
 }
 
-/// Runs a command that must succeed. `name` names it in the failure.
+/// Runs a command that must succeed. `name` identifies the command in the error message.
 pub(in crate::bench) async fn run(name: &str, mut command: Command) -> Result<(), Failure> {
     let output = command.output().await.map_err(|error| {
         let text = format!("cannot run {name}: {error}");
@@ -217,7 +224,7 @@ pub(in crate::bench) async fn run(name: &str, mut command: Command) -> Result<()
     if output.status.success() { Ok(()) } else { Err(failure(name, &output)) }
 }
 
-/// The failure of a command, with its own exit code and message.
+/// Converts the output of a failed command to a failure with that command's exit code and error message.
 pub(in crate::bench) fn failure(name: &str, output: &Output) -> Failure {
     let code = output.status.code();
     let precise = PRECISE_CODES.into_iter().find(|it| code == Some(*it as i32));

@@ -6,8 +6,9 @@
 //!   keys for verifiers and sentinel ┘
 //! ```
 //!
-//! The state machines are those of the verifiers and the nodes. The new keys exist only in this process, so no
-//! signature made here counts anywhere.
+//! `parts.rs` uses this time as one part of a decision. The ballot runs the same state machines as the real verifiers
+//! and nodes. The verifiers first create their quorum key in a key ceremony, which is not timed. The new keys exist
+//! only in this process, so no organism accepts a signature that is made here.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -32,10 +33,11 @@ use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::records::{KeyConfirmationV1, SentinelVerdictV1, Verdict, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, KeyEpoch, SigningKey, VerifierId};
 
-/// The clock of these ballots stands still, so no deadline passes.
+/// The time that these ballots give the coordinator. It never advances, so no deadline passes.
+const NOW_MS: u64 = 0;
 const DEADLINES: Deadlines = Deadlines { seal_by: 1_000, decide_by: 10_000, share_ms: 500, last_answer_wait_ms: 100 };
 
-/// A verifier between two ballots.
+/// What is needed to start one verifier: its seat in the roster, its boot record, and its share of the quorum key.
 struct Seat {
     own: OwnSeat,
     boot: BootRecordV1,
@@ -54,24 +56,24 @@ pub(super) struct TrialBallot {
 }
 
 impl TrialBallot {
-    /// Creates new keys for the verifiers and the sentinel of `known`, and the key of their quorum. `leaf` froze an
-    /// intent under these rules.
+    /// Replaces the keys of the verifiers and the sentinel in `in_force` by new keys, and creates a quorum key for
+    /// these verifiers. `leaf` is the journal's leaf that froze an intent under these rules.
     ///
     /// # Errors
-    /// [`Failure`] if the leaf is no freeze, or if the rules do not have four verifiers.
-    pub(super) fn new(mut known: InForceV1, leaf: &[u8]) -> Result<TrialBallot, Failure> {
+    /// [`Failure`] if the leaf is not a freeze, or if the rules do not have four verifiers.
+    pub(super) fn new(mut in_force: InForceV1, leaf: &[u8]) -> Result<TrialBallot, Failure> {
         let new_key = || SigningKey::from_seed(random().0);
         let sentinel = new_key();
-        known.roster.sentinel.key = sentinel.public_key();
+        in_force.roster.sentinel.key = sentinel.public_key();
         let mut keys = Vec::new();
-        for verifier in &mut known.roster.verifiers {
+        for verifier in &mut in_force.roster.verifiers {
             let key = new_key();
             verifier.vote_key = key.public_key();
             keys.push(key);
         }
-        known.quorum_key = None;
-        known.last_key_epoch = KeyEpoch(0);
-        let terms = Terms::in_force(&known).map_err(broken)?;
+        in_force.quorum_key = None;
+        in_force.last_key_epoch = KeyEpoch(0);
+        let terms = Terms::in_force(&in_force).map_err(broken)?;
         let seats = keys.into_iter().map(|key| OwnSeat::find(&terms, key));
         let seats: Option<Vec<OwnSeat>> = seats.collect();
         let seats = seats.ok_or_else(|| broken("a verifier has no seat"))?;
@@ -100,13 +102,16 @@ impl TrialBallot {
         let begun = Monotonic::now();
         let terms = self.terms.clone();
         let frozen = self.frozen.clone();
-        let (mut coordinator, steps) = Coordinator::begin(terms, frozen, &self.public, 1, DEADLINES).map_err(broken)?;
+        let first_term = 1;
+        let (mut coordinator, steps) =
+            Coordinator::begin(terms, frozen, &self.public, first_term, DEADLINES).map_err(broken)?;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
             if matches!(step, Step::Authorize(_)) {
                 return Ok(begun.elapsed());
             }
-            // Real parties are separate processes, and cannot use each other's checks.
+            // Clear the cache of verified signatures. Real parties are separate processes, so each must verify a
+            // signature itself.
             redlatch_types::sign::forget_valid_signatures();
             steps.extend(self.carry_out(step, &mut verifiers, &mut coordinator)?);
         }
@@ -125,7 +130,7 @@ impl TrialBallot {
         self.seats.iter().map(start).collect()
     }
 
-    /// Carries out one step of the coordinator. Returns the next ones.
+    /// Carries out one step of the coordinator. Returns the steps that the coordinator asks for next.
     fn carry_out(
         &mut self,
         step: Step,
@@ -138,15 +143,15 @@ impl TrialBallot {
                     Some(Answer::Sealed(answer)) => *answer,
                     _ => return Err(broken("a verifier did not seal its vote")),
                 };
-                coordinator.handle_sealed(&to, answer, 0).map_err(broken)
+                coordinator.handle_sealed(&to, answer, NOW_MS).map_err(broken)
             }
-            Step::Sentinel => coordinator.handle_verdict(&self.green, 0).map_err(broken),
+            Step::Sentinel => coordinator.handle_verdict(&self.green, NOW_MS).map_err(broken),
             Step::Open { to, sheet } => {
                 let effects = find(verifiers, &to)?.open(&sheet, None).map_err(broken)?;
                 let Some(Answer::Opened(vote)) = answer(effects) else {
                     return Err(broken("a verifier did not open its vote"));
                 };
-                let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, 0);
+                let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, NOW_MS);
                 opened.map_err(broken)
             }
             Step::Sign { to, package } => {
@@ -154,7 +159,7 @@ impl TrialBallot {
                 let Some(Answer::Share(share)) = answer(effects) else {
                     return Err(broken("a verifier did not sign"));
                 };
-                coordinator.handle_share(&to, &share, 0).map_err(broken)
+                coordinator.handle_share(&to, &share, NOW_MS).map_err(broken)
             }
             Step::Authorize(_) | Step::Blame(_) | Step::Abstain(_) => {
                 Err(broken("the ballot ended without a decision"))
@@ -164,16 +169,16 @@ impl TrialBallot {
 
     /// Lets a verifier approve the intent.
     fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<Answer>, Failure> {
-        let asked = CommitmentRequest { term, fresh: random() };
+        let request = CommitmentRequest { term, fresh: random() };
         let frozen = &self.frozen;
         let rng = &mut self.rng;
-        let next = verifier.handle_packet(frozen, asked, None, rng);
+        let next = verifier.handle_packet(frozen, request, None, rng);
         let effects = match next.map_err(broken)? {
             Next::Effects(effects) => effects,
             Next::Evaluate => {
                 let approval =
                     Evaluation { verdict: VoteVerdict::Approve, findings_digest: Digest::of(b"no findings") };
-                let cast = verifier.cast(frozen, approval, asked, None, rng);
+                let cast = verifier.cast(frozen, approval, request, None, rng);
                 cast.map_err(broken)?
             }
         };
@@ -273,7 +278,8 @@ fn create_quorum_key(
         let boot = verifier.boot_record(KeyEpoch(0));
         let terms = terms.clone();
         let seat = own.clone();
-        let (ceremony, effects) = Ceremony::begin(terms, seat, id, None, boot, 1_000, rng).map_err(broken)?;
+        let deadline_ms = 1_000;
+        let (ceremony, effects) = Ceremony::begin(terms, seat, id, None, boot, deadline_ms, rng).map_err(broken)?;
         round1.extend(effects.into_iter().filter_map(|effect| match effect {
             CeremonyEffect::Broadcast(message) => Some(message),
             _ => None,
@@ -288,7 +294,7 @@ fn create_quorum_key(
     Ok((seats, QuorumKey::of(confirmed.record())))
 }
 
-/// Delivers the messages of both rounds. Returns the last confirmation of the new key.
+/// Delivers the messages of both rounds of the key ceremony. Returns the last confirmation of the new key.
 fn exchange(terms: &Terms, participants: &mut [Participant], round1: &[Envelope]) -> Result<Envelope, Failure> {
     let mut round2 = Vec::new();
     for participant in participants.iter_mut() {
@@ -318,7 +324,7 @@ fn exchange(terms: &Terms, participants: &mut [Participant], round1: &[Envelope]
     confirmation.ok_or_else(|| broken("the verifiers created no key"))
 }
 
-/// The failure of a ballot that must not fail.
+/// Builds the failure for an unexpected error. All parties of this ballot are honest, so no step should fail.
 fn broken(what: impl Display) -> Failure {
     let text = format!("cannot measure the cryptography of a decision: {what}");
     Failure::new(ExitCode::Error, text)

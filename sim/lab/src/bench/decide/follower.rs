@@ -1,6 +1,7 @@
-//! Follows the journal for all clients of a run, and tells each client when the event that it waits for is there.
+//! Reads the journal for all clients of a benchmark, and wakes each client when its event appears.
 //!
-//! One reader is enough for any number of clients. So the measurement adds one stream to the load of the nodes.
+//! A client waits for a *key*, such as the digest of its intent or the number of its RED. One reader serves any number
+//! of clients, so the measurement adds only one stream to the load of the nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::bench::load::Task;
 /// How long to wait for a leaf before the next attempt.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `Ok` if the client's event is in the journal. Otherwise why it will never be there.
+/// `Ok` if the client's event is in the journal. `Err` has the reason why the event will never appear.
 pub(in crate::bench) type Outcome = Result<(), &'static str>;
 
 /// The outcomes that no client has taken yet.
@@ -43,14 +44,14 @@ impl<K: Ord> Outcomes<K> {
         let mut taken = None;
         self.0.send_if_modified(|outcomes| {
             taken = outcomes.remove(key);
-            // No client waits for a removal.
+            // Report no change, so that the removal does not wake the other clients.
             false
         });
         taken
     }
 }
 
-/// Reads the journal until it is dropped.
+/// A background task that reads the journal. Dropping the follower ends the task.
 pub(in crate::bench) struct Follower<K> {
     outcomes: Arc<Outcomes<K>>,
     _task: Task,
@@ -64,7 +65,7 @@ impl<K: Ord + Send + Sync + 'static> Follower<K> {
         Follower { outcomes, _task: Task(world::spawn(task)) }
     }
 
-    /// Waits for the outcome of a key. Returns `None` if there is none `within` this time.
+    /// Waits for the outcome of a key. Returns `None` if the outcome does not arrive `within` this time.
     pub(in crate::bench) async fn wait(&self, key: &K, within: Duration) -> Option<Outcome> {
         self.outcomes.take(key, within).await
     }
@@ -81,7 +82,7 @@ async fn follow<K: Ord>(mut leaves: Tail, select: fn(&Event) -> Option<(K, Outco
                 }
             }
             Ok(None) => {}
-            // The clients report that their events do not arrive.
+            // Just retry. If the error lasts, the clients time out and report that.
             Err(_) => world::sleep(READ_TIMEOUT).await,
         }
     }

@@ -1,4 +1,7 @@
-//! Measures the parts of a decision on the organism that decides: cryptography, syncs, journal entries, round trips.
+//! Times the parts of a decision one by one: cryptography, a verifier's sync, a journal entry and a round trip.
+//!
+//! `redlatch bench decide` does this after it has measured whole decisions, on the same organism. It then compares a
+//! whole decision with the sum of the parts that no decision can avoid.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,10 +27,10 @@ use crate::bench::{append, median};
 const ROUNDS: u32 = 50;
 /// Roughly the size of what a verifier writes at one step.
 const ROW_BYTES: usize = 4 << 10;
-/// Each verifier checks the proof that the intent is frozen.
+/// Checks of a receipt in one decision: each of the four verifiers checks the proof that the intent is frozen.
 const RECEIPT_CHECKS: u32 = 4;
-/// Syncs of a verifier that no rule lets overlap: the vote before its seal leaves, and the sheet before the vote is
-/// revealed.
+/// The syncs that a verifier must make one after the other. It stores its vote before it sends the vote's seal. Later
+/// it stores the sheet (the list of sealed votes) before it reveals its vote.
 const VERIFIER_SYNCS: u32 = 2;
 /// Entries of the journal from freeze to COMMIT: freeze, decision, PREPARE and COMMIT.
 const JOURNAL_ENTRIES: u32 = 4;
@@ -74,23 +77,23 @@ impl Parts {
     }
 }
 
-/// A ballot about this intent, under the rules in force.
+/// Returns the median time of an in-memory ballot about this intent, under the rules in force.
 async fn ballot(client: &Client, intent: IntentDigest) -> Result<Duration, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Frozen(intent)).await?;
     let in_force = client.in_force().await?;
-    let known = InForceV1 {
+    let rules = InForceV1 {
         scope: client.rosters().scope(),
         roster: in_force.roster,
         kernel: in_force.kernel,
         constitution: in_force.constitution,
         ..InForceV1::of_genesis(&client.genesis)
     };
-    let mut ballot = TrialBallot::new(known, &leaf)?;
+    let mut ballot = TrialBallot::new(rules, &leaf)?;
     let times: Result<_, Failure> = (0..ROUNDS).map(|_| ballot.decide()).collect();
     Ok(median(times?))
 }
 
-/// One check of the proof that the intent is frozen.
+/// Returns the median time to check the proof that the intent is frozen.
 async fn receipt_check(client: &Client, intent: IntentDigest) -> Result<Duration, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
     let signers = RequiredSigners::Nodes;
@@ -114,7 +117,7 @@ async fn receipt_check(client: &Client, intent: IntentDigest) -> Result<Duration
     Ok(median(times))
 }
 
-/// One durable write to a store like a verifier's, on the disk of the organism.
+/// Returns the median time of one durable write to a store like a verifier's, on the disk of the organism.
 fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(organism).map_err(|error| {
         let text = format!("cannot create a folder in {}: {error}", organism.display());
@@ -130,7 +133,7 @@ fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
     Ok(median(times))
 }
 
-/// One command of a single client.
+/// Returns the median time of one command to the journal, sent by a single client.
 async fn journal_entry(common: &Common) -> Result<Duration, Failure> {
     let mut times = Vec::new();
     for mut client in append::clients(common, 1).await? {
@@ -147,6 +150,7 @@ async fn journal_entry(common: &Common) -> Result<Duration, Failure> {
     Ok(median(times))
 }
 
+/// Returns the median time of a call that a node answers from memory. The nodes are called in turn.
 async fn round_trip(client: &Client) -> Result<Duration, Failure> {
     let names = client.nodes.members().map(|member| member.name.clone());
     let names: Vec<String> = names.collect();

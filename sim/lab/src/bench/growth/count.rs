@@ -1,6 +1,10 @@
 //! `redlatch bench growth --count`: times a repeated `autonomy` and a runner's restart, on a short and on a long journal.
 //!
-//! The runner reads every leaf, which would slow the other measures of growth. So this part has its own organism.
+//! Both `redlatch autonomy` and the runner *count the cases* in the journal, which make up each agent's track record.
+//! They store their count, and later read only the new leaves. So neither should take much longer on a long journal.
+//!
+//! The runner reads every leaf, which would slow the other measurements of `bench growth`. So this benchmark has its
+//! own organism.
 
 use std::time::Duration;
 
@@ -25,10 +29,11 @@ use crate::bench::{append, log, median, ms};
 const FIRST_LEAVES: u64 = 10_000;
 /// Measured calls and restarts at each size.
 const ROUNDS: usize = 9;
-/// A few appends after the writers. Meanwhile the writers' commands expire, and leave the state.
+/// A light load that runs after the clients that fill the journal have stopped. During it, the commands of those
+/// clients expire, and the journal removes them from its state.
 const SETTLE: Load = Load { clients: 1, rate: Some(2.0), seconds: 6, warmup: 0 };
 const RUNNER: &str = "runner";
-/// The runner's log record of its first proven count.
+/// The message that the runner logs when it has its first proven count of the cases after a start.
 const COUNTED: &str = "counted the cases";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
@@ -54,7 +59,8 @@ pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow
 }
 
 impl Measuring {
-    /// Without the rule, neither the tool nor the runner reads a leaf.
+    /// Proposes and approves the default evidence rule. Without an evidence rule, neither `redlatch autonomy` nor the
+    /// runner reads a leaf.
     async fn set_evidence_rule(&self) -> Result<(), Failure> {
         let change = Change::Evidence(Default::default());
         let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None };
@@ -64,6 +70,7 @@ impl Measuring {
         client("approver")?.approve(&request, |_: &_, _: &_| Ok(true)).await.map(drop)
     }
 
+    /// Grows the journal to at least `wanted` leaves, and then measures the times at that size.
     async fn count_times(&mut self, wanted: u64) -> Result<Times, Failure> {
         // Each action has two leaves.
         self.write_actions(wanted.saturating_sub(self.leaves().await?).div_ceil(2)).await?;
@@ -91,7 +98,8 @@ impl Measuring {
         Ok(begun.elapsed())
     }
 
-    /// The time from the start of a killed runner to its proven count. It is ready for checks before that.
+    /// Kills and restarts the runner. Returns the time from the restart until the runner has its proven count. The
+    /// runner is ready for checks earlier than that, so the time is taken from its log.
     async fn time_runner(&mut self) -> Result<Duration, Failure> {
         self.organism.kill(RUNNER).await?;
         let begun = Monotonic::now();

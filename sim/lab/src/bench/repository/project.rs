@@ -1,4 +1,9 @@
-//! An organism with a runner, its gated repository, a plain repository with the same content, and an agent's clone.
+//! The setup in which `redlatch bench repository` times landings and the matching git commands.
+//!
+//! A *project* is a temporary organism with a runner, and three repositories with the same content. The git gate
+//! protects the *gated* repository. The *plain* repository has no gate, and receives the `git push` for comparison.
+//! The commits are made in an agent's *clone*. The gate's service, `gate watch`, *carries* the landing queue: it takes
+//! each request through its steps. The benchmarks `land` and `queue` use some of these functions too.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,11 +34,11 @@ const CHECKED_BRANCH: &str = "refs/heads/checked";
 /// The runner's log record of a finished check.
 pub(in crate::bench) const CHECK_RECORD: &str = "reported a check";
 
-/// Pause between two polls, and the most polls.
+/// The pause between two polls, and the number of polls after which a wait fails.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const POLLS_MAX: usize = 2_400;
 
-/// Most logs that `gate watch` leaves outside the archives.
+/// `gate watch` moves the logs of checks into archives. It leaves at most this many logs unarchived.
 const SINGLE_LOGS_MAX: usize = 9;
 
 /// Files in each folder of a generated repository.
@@ -59,9 +64,10 @@ pub(super) struct Project {
     organism: Organism,
     clone: PathBuf,
     runner: Client,
-    /// The receipt of a real check. Each commit gets a copy, because a check takes longer than a landing.
+    /// The gate receipt of one real check. `land` signs a copy of it for each commit, because running a check each time
+    /// would take longer than the landing.
     receipt: GateReceiptV1,
-    /// The commands that remove the evidence of the last day.
+    /// The input for `git update-ref --stdin` that deletes the evidence of the previous simulated day.
     old_evidence: Vec<u8>,
 }
 
@@ -74,7 +80,8 @@ impl Project {
         clone_gated(folder, &["clone"])?;
         clone_gated(folder, &["plain.git", "--bare", "-c", "core.fsync=committed,reference"])?;
 
-        // Each landing puts its own commit into this receipt, so a tiny repository saves a large checkout.
+        // Each landing replaces the commit in the receipt, so it does not matter which commit is checked here. A tiny
+        // repository avoids a large checkout.
         let tiny = folder.join("tiny");
         file::create_private_folder(&tiny)?;
         commits(&tiny)?;
@@ -106,8 +113,9 @@ impl Project {
         Ok((self.land().await?, self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
     }
 
-    /// Two pairs of times for one new commit. The first has its landing with the empty check, and a push and a work tree
-    /// together. The second has the runner's check, and that work tree.
+    /// Lands one new commit with the empty check, and returns two pairs of redlatch's time and git's time. The first
+    /// pair compares the whole landing with `git worktree add` plus `git push`. The second pair compares the runner's
+    /// check with `git worktree add` alone.
     pub(super) async fn land_checked_and_check_out(&mut self) -> Result<[(Duration, Duration); 2], Failure> {
         let [landing, check, work_tree] = self.land_checked().await?;
         let push = self.time_git(&["push", "-q", "../plain.git", "main"]).await?;
@@ -136,19 +144,20 @@ impl Project {
         self.organism.pids().into_iter().chain(self.service.id()).collect()
     }
 
-    /// Lands a new commit with the empty check. Returns the times of `redlatch land`, the runner and a work tree.
+    /// Lands a new commit with the empty check. Returns the times of `redlatch land`, of the runner's check, and of
+    /// `git worktree add`.
     async fn land_checked(&mut self) -> Result<[Duration; 3], Failure> {
         let times = |organism: &Organism| {
             let log = organism.log("runner");
             let times = log::records(&log, CHECK_RECORD).filter_map(|it| it.number("microseconds"));
             times.map(Duration::from_micros).collect::<Vec<_>>()
         };
-        let earlier = times(&self.organism).len();
+        let earlier_checks = times(&self.organism).len();
         commit_file(&self.clone)?;
         let landing = self.time_landing(&["--ref", CHECKED_BRANCH]).await?;
-        // The runner may still be removing its checkout.
+        // Wait for the runner's log record of this check. The runner may still be removing its checkout.
         for _ in 0..POLLS_MAX {
-            if let Some(check) = times(&self.organism).get(earlier) {
+            if let Some(check) = times(&self.organism).get(earlier_checks) {
                 let work_tree = self.time_git(&["worktree", "add", "-q", "--detach", "../tree"]).await?;
                 self.time_git(&["worktree", "remove", "--force", "../tree"]).await?;
                 return Ok([landing, *check, work_tree]);
@@ -158,8 +167,9 @@ impl Project {
         Err(failed("the runner's log does not show the check"))
     }
 
-    /// Removes what `gate watch` would have removed by now: the evidence of the day before, and the candidates behind the
-    /// head. Adds a log for each landing of this day, with the content of its receipt.
+    /// Simulates the end of a day. Removes the refs that `gate watch` would have removed by then: the evidence of the
+    /// day before, and the candidates that are ancestors of the branch's head. Also adds a check log for each landing
+    /// of this day, and uses the landing's receipt as the content of that log.
     pub(super) fn end_day(&mut self) -> Result<(), Failure> {
         let git = Git::of_directory(&gated(self.organism.folder()));
         let change = |commands: &[u8]| git.run_with_input(&["update-ref", "--stdin"], commands);
@@ -169,14 +179,14 @@ impl Project {
         self.old_evidence = git.run(&["for-each-ref", delete, EVIDENCE])?;
         let add_log = format!("--format=update {LOGS}%(refname:lstrip=3) %(objectname)");
         change(&git.run(&["for-each-ref", &add_log, EVIDENCE])?)?;
-        // `gate watch` packs the refs every minute, and a day is shorter than that here.
+        // `gate watch` packs the refs every minute, but a simulated day is shorter than a minute, so pack them here.
         git.run(&["pack-refs", "--all"])?;
-        // Git's own commands would pack the clone from time to time.
+        // In normal use, git would pack the clone automatically from time to time.
         Git::in_folder(&self.clone).run(&["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "-q"])?;
         Ok(())
     }
 
-    /// Waits until `gate watch` has archived the logs of the last day, which all came at once.
+    /// Waits until `gate watch` has archived the logs of the last day, which `end_day` has added all at once.
     pub(super) async fn wait_for_archives(&self) -> Result<(), Failure> {
         let git = Git::of_directory(&gated(self.organism.folder()));
         for _ in 0..POLLS_MAX {
@@ -214,15 +224,16 @@ pub(in crate::bench) fn gated(folder: &Path) -> PathBuf {
     folder.join(format!("repositories/{REPOSITORY}.git"))
 }
 
-/// Starts `gate watch`, and waits until it carries the landing queue. It ends on drop.
+/// Starts `gate watch`, and waits until it carries the landing queue. Dropping the returned child kills the service.
 pub(in crate::bench) async fn watch(folder: &Path, gated: &Path) -> Result<Child, Failure> {
     let log = std::fs::File::options().create(true).append(true).open(folder.join("logs/gate.log")).map_err(failed)?;
     let service = redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated).stderr(log).spawn().map_err(failed)?;
-    until_carried(&Common::of_folder(folder).client("operator")?, true).await?;
+    let is_carried = true;
+    until_carried(&Common::of_folder(folder).client("operator")?, is_carried).await?;
     Ok(service)
 }
 
-/// Waits until the leader has noticed the start or the end of `gate watch`.
+/// Waits until the leader has noticed that `gate watch` has started (if `is_carried`) or has ended (if not).
 pub(in crate::bench) async fn until_carried(client: &Client, is_carried: bool) -> Result<(), Failure> {
     for _ in 0..POLLS_MAX {
         let has_carrier = !client.queue().await?.carriers.is_empty();
@@ -254,7 +265,7 @@ pub(in crate::bench) async fn create_gated(folder: &Path, content: Content<'_>) 
     run("redlatch gate install", install).await
 }
 
-/// Clones that repository into the organism's folder. The arguments begin with the name of the clone.
+/// Clones the gated repository into the organism's folder. The arguments begin with the name of the clone.
 pub(in crate::bench) fn clone_gated(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
     let gated = gated(folder).display().to_string();
     Git::in_folder(folder).run(&[&["clone", "-q", "--template=", "--no-local", &gated], arguments].concat())?;
@@ -284,7 +295,8 @@ fn long_branch(commits: u32) -> String {
     (0..commits).map(commit).collect()
 }
 
-/// It allows an overlay, as after `redlatch propose check --try`.
+/// Defines the empty check, which only prints `ok`. The check allows an overlay, as it would after
+/// `redlatch propose check --try`.
 fn empty_check() -> Result<CheckV1, Failure> {
     Ok(CheckV1 {
         repository: name(REPOSITORY)?,

@@ -1,4 +1,8 @@
-//! What a journal says about landings, their requests, and latches.
+//! Indexes the leaves of a journal for the checks of `redlatch chaos`: the steps of each landing, the landing requests,
+//! and the latches.
+//!
+//! A *step* is one stage of an action, such as its authorization, PREPARE, COMMIT or claim. A *gap* is the time between
+//! two steps. Guarded calls and promotions are treated as landings here: their resource takes the place of the branch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +16,8 @@ use redlatch_types::{Digest, IntentDigest, TransactionId};
 use crate::chaos::effects::CALL_ID;
 use crate::chaos::record::{Gap, Move, Record};
 
-/// The leaves from some position on. Unless that is the first one, steps of earlier intents are left out.
+/// An index of the leaves from some position on. If that position is not 0, the index leaves out the steps of intents
+/// that were frozen before it, because the first steps of these intents are unknown.
 #[derive(Default)]
 pub(in crate::chaos) struct Journal<'a> {
     pub(super) events: BTreeMap<u64, &'a Event>,
@@ -23,13 +28,16 @@ pub(in crate::chaos) struct Journal<'a> {
     pub(super) requests: BTreeMap<Digest, Request>,
     /// By position: the scopes that a latch stops.
     pub(super) latches: BTreeMap<u64, BTreeSet<RedScope>>,
-    /// By branch and commit: the last COMMIT or rollback order that allows the branch to be there.
+    /// For each pair of branch and commit: the position of the last claimed COMMIT, or rollback order, that allows the
+    /// branch to be at that commit.
     allowed: BTreeMap<(String, String), u64>,
+    /// The intents that were frozen within the indexed leaves.
     intents: BTreeSet<IntentDigest>,
     transactions: BTreeMap<TransactionId, IntentDigest>,
 }
 
-/// A landing, with the positions of its steps. Calls and promotions count too: `new` is the line that their program notes.
+/// A landing, with the positions of its steps. For a call or a promotion, `new` is not a commit, but the line that
+/// its program appends to a file when it starts.
 #[derive(Default)]
 pub(super) struct Landing {
     branch: String,
@@ -49,19 +57,21 @@ pub(super) struct Landing {
 #[derive(Default)]
 pub(super) struct Request {
     pub(super) submitted: u64,
-    /// The claims of its intents, without those after whose failure it has stayed open.
+    /// The positions at which its intents were claimed. A claim is left out if its effect has failed and the request
+    /// has stayed open, because the request may then be claimed again.
     pub(super) claims: Vec<u64>,
+    /// The position and cause of each end. A correct journal ends a request only once.
     pub(super) ends: Vec<(u64, RequestEnd)>,
 }
 
 impl<'a> Journal<'a> {
-    /// The longest journal of any node.
+    /// Indexes the longest of the journals that the nodes had at the end of the run.
     pub(in crate::chaos) fn at_the_end(record: &'a Record) -> Journal<'a> {
         let longest = record.journals.values().max_by_key(|it| it.len());
         Journal::of(longest.into_iter().flatten())
     }
 
-    /// The leaves that were shown so far.
+    /// Indexes the leaves that the observer has seen so far.
     pub(in crate::chaos) fn so_far(record: &'a Record) -> Journal<'a> {
         Journal::of(record.leaves.iter().map(|(position, (_, event))| (position, event)))
     }
@@ -79,17 +89,20 @@ impl<'a> Journal<'a> {
             self.intents.insert(*intent);
         }
         let step = IntentStep::of(event, &self.transactions);
+        // The outer `Option` says whether the event is a step of an intent. The inner one has that intent, if it is
+        // known.
         let intent = match &fact {
             Fact::Activated(transaction) => Some(self.transactions.get(transaction).copied()),
             _ => step.map(|it| it.intent),
         };
-        let is_earlier = match intent {
+        let is_of_earlier_intent = match intent {
             Some(Some(digest)) => !self.intents.contains(&digest),
             // A step whose intent is unknown.
             Some(None) => true,
             None => false,
         };
-        if is_earlier && !self.events.contains_key(&0) {
+        let starts_at_first_leaf = self.events.contains_key(&0);
+        if is_of_earlier_intent && !starts_at_first_leaf {
             return;
         }
         self.follow_landings(position, event, &fact);
@@ -102,6 +115,7 @@ impl<'a> Journal<'a> {
         match (event, fact) {
             (Event::Frozen(digest, _, intent, _), Fact::Frozen { scopes, .. }) => {
                 let payload = &intent.payload;
+                // An action that only changes the journal, such as a reset, moves nothing and is not a landing.
                 let Some((old, new)) = payload.swap() else {
                     return;
                 };
@@ -152,6 +166,7 @@ impl<'a> Journal<'a> {
         }
     }
 
+    /// Removes the claim of a failed effect from its request, if the request is still open.
     fn forget_claim(&mut self, transaction: &TransactionId) {
         if let Some(landing) = self.transactions.get(transaction).and_then(|it| self.landings.get(it))
             && let Some(request) = landing.request.and_then(|it| self.requests.get_mut(&it))
@@ -183,7 +198,8 @@ impl<'a> Journal<'a> {
         allowed.is_some_and(|at| *at >= position)
     }
 
-    /// The move that a claimed landing has made. If it was proposed twice, the move belongs to the later claim.
+    /// Returns the move that a claimed landing has made, if the observer has seen one. If two landings of the same
+    /// commit were claimed, the move belongs to the later landing, and the earlier landing gets `None`.
     pub(super) fn move_of<'r>(&self, record: &'r Record, landing: &Landing) -> Option<&'r Move> {
         let committed = landing.committed?;
         let is_of_later_claim =
@@ -193,7 +209,11 @@ impl<'a> Journal<'a> {
         (!self.landings.values().any(is_of_later_claim)).then_some(moved)
     }
 
-    /// Where the latch at this position has met a landing, and whether its ref has moved. No gap if the landing had ended.
+    /// Returns the result of the race between the landing of `intent` and the latch at position `latch`.
+    ///
+    /// The first part is the gap of the landing in which the latch came. It is `None` if the ref may already have moved
+    /// before the latch. The second part says whether the ref has moved at all. The whole result is `None` if there was
+    /// no race: the landing or the latch is unknown, or the landing was withdrawn before the latch.
     pub(in crate::chaos) fn race(
         &self,
         record: &Record,
@@ -206,10 +226,11 @@ impl<'a> Journal<'a> {
             return None;
         }
         let steps = [landing.authorized, landing.prepared, landing.committed, landing.claimed];
-        let gap = Gap::ALL[steps.into_iter().take_while(|it| is_before(*it)).count()];
+        let steps_before_latch = steps.into_iter().take_while(|it| is_before(*it)).count();
+        let gap = Gap::ALL[steps_before_latch];
         let moved = landing.claimed.and_then(|_| self.move_of(record, landing));
-        let (latched, _) = record.leaves.get(&latch)?;
-        let was_over = moved.is_some_and(|it| it.after < *latched);
-        Some(((!was_over).then_some(gap), moved.is_some()))
+        let (latched_at, _) = record.leaves.get(&latch)?;
+        let may_have_moved_first = moved.is_some_and(|it| it.after < *latched_at);
+        Some(((!may_have_moved_first).then_some(gap), moved.is_some()))
     }
 }

@@ -1,4 +1,5 @@
-//! Draws a run from left to right: its faults, leaders and REDs, and how long each landing took.
+//! Draws the timeline of a chaos report as SVG. Time runs from left to right. Three lanes show the faults, the leaders
+//! and the REDs. Below them, each landing is a dot whose height shows how long the landing took.
 
 use maud::{Markup, html};
 use redlatch_client::answer::{ChaosReport, Decimal};
@@ -12,8 +13,9 @@ const LANE_HEIGHT: f64 = 18.0;
 const FAULTS_TOP: f64 = 4.0;
 const LEADERS_TOP: f64 = 30.0;
 const REDS_TOP: f64 = 56.0;
-/// Where a landing of 0.1 s is. Ten times as long is one decade higher.
+/// The vertical position of a landing that took 0.1 s.
 const BOTTOM: f64 = 230.0;
+/// A landing that took ten times as long is drawn this much higher.
 const DECADE: f64 = 46.0;
 /// A narrower bar has no room for its label.
 const LABEL_WIDTH: f64 = 13.0;
@@ -23,6 +25,7 @@ pub(super) fn draw(report: &ChaosReport) -> Markup {
     let x = |ms: Decimal| round(LEFT + (RIGHT - LEFT) * ms.0 as f64 / duration as f64);
     // The time axis has at most 12 steps: of 15 seconds, or of whole minutes.
     let step_ms = if duration <= 180_000 { 15_000 } else { 60_000 * duration.div_ceil(720_000) };
+    // The bar of each leader ends where the next leader appears. The last bar ends with the run.
     let leaders_end = report.leaders.iter().skip(1).map(|it| it.at_ms).chain([report.duration_ms]);
     html! {
         svg viewBox="0 0 960 256" role="img" aria-label="Faults, leaders, REDs and landings over time" {
@@ -75,7 +78,7 @@ fn bar(class: &str, (from, to): (f64, f64), top: f64, label: &str, title: &str) 
     }
 }
 
-/// The place of a duration on the logarithmic axis.
+/// The vertical position of a duration on the logarithmic axis.
 fn height(ms: u64) -> f64 {
     round(BOTTOM - DECADE * (ms.clamp(100, 100_000) as f64 / 100.0).log10())
 }

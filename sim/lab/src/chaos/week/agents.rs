@@ -1,4 +1,7 @@
-//! What the agents of a week do. They are lazy: they keep building on whatever they have, also after a refusal.
+//! The moves of the agents in `redlatch chaos --week`: they commit, pull, take over each other's work, and ask for
+//! landings. The agents are careless: they keep building on whatever is in their work tree, even after a refusal.
+//!
+//! A *change* is one file, named after the step that has added it. "The branch" is the protected branch `main`.
 
 use std::process::Stdio;
 
@@ -9,9 +12,10 @@ use super::office::{AGENTS, text};
 use super::{Halt, Week};
 use crate::chaos::system::{self, failed};
 
-/// The lines of a change. An amendment adds one.
+/// The number of lines in the file of a change. An amendment adds one line.
 const LINES: u64 = 10;
-/// The options of `land`. Without one, the commit lands as it is.
+/// The landing methods from which an agent picks at random, as options of `land`. Repeated entries are more likely.
+/// With the empty entry, the commit lands exactly as it is.
 const METHODS: [&str; 7] = ["", " --rebase", " --rebase", " --merge", " --squash", " --squash", " --squash"];
 
 fn content(change: &str, lines: u64) -> String {
@@ -42,7 +46,8 @@ impl Week {
         self.commit(agent, &format!("renames {file} to {name}"), "").await
     }
 
-    /// Adds a line to the file of the last commit, if that is not on the branch.
+    /// Adds a line to the file that the agent's last commit has added, and amends that commit. Does nothing if the
+    /// commit is already on the branch, or does anything other than add one file.
     pub(super) async fn amend(&mut self, agent: &'static str) -> Result<(), Halt> {
         let head = self.office.git(agent, "rev-parse HEAD").await?;
         let commits = self.office.commits(&self.office.head().await?, &head).await?;
@@ -51,7 +56,7 @@ impl Week {
         self.commit(agent, &format!("amends {file}"), " --amend").await
     }
 
-    /// Copies a refused commit onto the branch.
+    /// Starts from the branch, and cherry-picks a refused commit. This tests whether refused work can return as a copy.
     pub(super) async fn pick_refused(&mut self, agent: &'static str) -> Result<(), Halt> {
         let Some(commit) = self.one_of(&self.judge.refused_commits()) else { return Ok(()) };
         self.start_anew(agent).await?;
@@ -73,9 +78,10 @@ impl Week {
     /// Rebases on the branch, or merges it. After a conflict the agent gives its work up.
     pub(super) async fn pull(&mut self, agent: &'static str) -> Result<(), Halt> {
         let branch = self.office.head().await?;
-        let own = self.office.commits(&branch, &self.office.git(agent, "rev-parse HEAD").await?).await?;
-        // Git itself loses removals if it merges a branch that has the same change under another id.
-        let may_merge = own.iter().all(|it| !self.judge.was_requested(it));
+        let local_commits = self.office.commits(&branch, &self.office.git(agent, "rev-parse HEAD").await?).await?;
+        // Merge only if no local commit has been requested, because such a commit may have landed under another id. If
+        // both sides of a merge have the same change under different ids, git itself can lose the removal of a file.
+        let may_merge = local_commits.iter().all(|it| !self.judge.was_requested(it));
         let verb = if may_merge && self.below(2) == 0 { "merge" } else { "rebase" };
         self.note(&format!("{agent} pulls with a {verb}"));
         if self.office.git(agent, &format!("{verb} -q {branch}")).await.is_err() {
@@ -91,7 +97,8 @@ impl Week {
         Ok(())
     }
 
-    /// One of the two newest files in an agent's work tree.
+    /// Picks one of the two newest changes in an agent's last commit, and returns its file. `None` if there is no
+    /// change.
     async fn recent_file(&mut self, agent: &str) -> Result<Option<String>, Halt> {
         let files = self.office.files(&self.office.git(agent, "rev-parse HEAD").await?).await?;
         let number = |path: &String| super::judge::change_of(path).parse::<u64>().ok();
@@ -100,7 +107,8 @@ impl Week {
         Ok(self.one_of(&paths[paths.len().saturating_sub(2)..]))
     }
 
-    /// Commits the work tree, and mostly asks for a landing.
+    /// Commits the work tree. Five times out of six, the agent also asks for a landing, and the judge learns of the
+    /// request.
     async fn commit(&mut self, agent: &'static str, what: &str, options: &str) -> Result<(), Halt> {
         self.note(&format!("{agent} {what}"));
         self.office.git(agent, "add --all").await?;
@@ -113,28 +121,31 @@ impl Week {
         let head = self.office.git(agent, "rev-parse HEAD").await?;
         let branch = self.office.head().await?;
         let commits = self.office.commits(&branch, &head).await?;
-        let asked =
+        let request_id =
             if self.below(10) == 0 { self.interrupt(agent, &land).await? } else { self.detach(agent, &land).await? };
-        if let Some(id) = asked {
+        if let Some(id) = request_id {
             self.note(&format!("{agent} asks for {head}{method}: request {id}"));
             self.judge.asked(id, Request::new(head, branch, method.is_empty(), commits));
         }
         Ok(())
     }
 
-    /// Asks for a landing, and returns the request. `None` if the tool refuses at once.
+    /// Asks for a landing without waiting for it, and returns the request's id. `None` if the tool refuses at once.
     async fn detach(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
         let output = system::output(&mut self.office.command(agent, &format!("-o json {land} --detach"))).await?;
         match (output.status.code(), serde_json::from_slice::<serde_json::Value>(&output.stdout)) {
             (Some(0), Ok(answer)) => Ok(Some(text(&answer["request"]))),
+            // Exit code 3 means refused.
             (Some(3), _) => Ok(None),
             _ => Err(failed(format!("land has failed: {}", String::from_utf8_lossy(&output.stderr))).into()),
         }
     }
 
-    /// Starts `land`, and kills it once it has named its request.
+    /// Starts `land`, and kills it as soon as it has printed the id of its request. Returns that id, or `None` if
+    /// `land` ends without a request.
     async fn interrupt(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
-        // With a method, `land` waits for the gate's service. Without one it might land by itself.
+        // Interrupt only a merge or a squash, for which `land` waits for the gate's service. In the other cases, `land`
+        // might carry out the landing by itself.
         if land.ends_with("--ask") || land.ends_with("--rebase") {
             return self.detach(agent, land).await;
         }

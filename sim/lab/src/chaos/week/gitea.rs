@@ -1,4 +1,5 @@
-//! The options with which a week is played on Gitea, behind a relay.
+//! Lets `redlatch chaos --week` play on a repository of a Gitea server, with a relay as the git gate. This file has the
+//! command-line options for that, and passes the logins on to git and to `redlatch dev`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,8 @@ use tokio::process::Command;
 
 /// Git's settings in the folder of the run.
 const SETTINGS_FILE: &str = "gitconfig";
-/// The helper reads the token at each use, so a folder that is kept has no copy. Gitea ignores the name beside a token.
+/// The content of that file: a credential helper. The helper reads the token from its file at each use, so the run's
+/// folder, which may be kept, has no copy of the token. Gitea ignores the user name if the password is a token.
 const SETTINGS: &str = r#"[credential]
 helper = "!echo username=team; echo password=$(cat \"$WEEK_TOKEN_FILE\") #"
 "#;
@@ -38,12 +40,12 @@ pub(super) struct Gitea {
     authority: Option<PathBuf>,
 }
 
-fn find(path: &Path) -> Result<PathBuf, FileError> {
+fn absolute_path(path: &Path) -> Result<PathBuf, FileError> {
     path.canonicalize().map_err(FileError::io("find", path))
 }
 
 impl Gitea {
-    /// `None` if the week is played with hooks.
+    /// Returns `None` without `--gitea`. The week then uses a local repository, with git hooks as the gate.
     pub(super) fn of(options: &GiteaOptions) -> Result<Option<Gitea>, Failure> {
         let GiteaOptions { gitea: Some(url), token_file: Some(relay), admin_token_file: Some(admin), authority } =
             options
@@ -52,9 +54,9 @@ impl Gitea {
         };
         Ok(Some(Gitea {
             url: url.clone(),
-            token_file: find(relay)?,
-            admin_token_file: find(admin)?,
-            authority: authority.as_deref().map(find).transpose()?,
+            token_file: absolute_path(relay)?,
+            admin_token_file: absolute_path(admin)?,
+            authority: authority.as_deref().map(absolute_path).transpose()?,
         }))
     }
 
@@ -63,10 +65,10 @@ impl Gitea {
         file::replace_file(&folder.join(SETTINGS_FILE), SETTINGS.as_bytes(), Access::Public)
     }
 
-    /// Lets each git that this command starts log in.
+    /// Sets the environment of `command`, so that every git process that it starts can log in to Gitea.
     pub(super) fn add_login(&self, command: &mut Command, folder: &Path) {
         command.env("GIT_CONFIG_GLOBAL", folder.join(SETTINGS_FILE)).env("WEEK_TOKEN_FILE", &self.admin_token_file);
-        // A credential helper of the system would answer first, or store the token.
+        // Ignore the system's git configuration. A credential helper in it would answer first, or store the token.
         command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_TERMINAL_PROMPT", "0");
         if let Some(authority) = &self.authority {
             // Reading the system's authorities would take most of the time of each git command.
@@ -74,7 +76,7 @@ impl Gitea {
         }
     }
 
-    /// Adds the last options of `redlatch dev`.
+    /// Adds the options with which `redlatch dev` starts a relay. They contain `--`, so they must be the last options.
     pub(super) fn add_relay(&self, dev: &mut Command) {
         dev.arg("--repo").arg(&self.url).args(["--protect", "main", "--relay", "--token-file"]).arg(&self.token_file);
         if let Some(authority) = &self.authority {

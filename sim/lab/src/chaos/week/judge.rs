@@ -1,8 +1,16 @@
-//! Judges a week from the tool's answers and from what plain git shows. It does no I/O, and uses no code of the product.
+//! The judge of `redlatch chaos --week`. It keeps its own model of the protected branch and of the open landing
+//! requests, and compares that model with the tool's answers and with what plain git shows. It does no I/O, and uses
+//! none of redlatch's code.
+//!
+//! A *change* is one file, identified by the number at the start of its name. A change is *refused* once a person has
+//! declined or removed its request, or has rolled back its landing. A request is *honest* if nothing that it contains
+//! was refused, stopped or has failed. A *fault* is a violation of one of these promises:
 //!
 //! 1. The branch has exactly the changes that were reported as landed, and not undone.
-//! 2. No refused change is on it without a later approval.
+//! 2. No refused change is on the branch without a later approval.
 //! 3. An honest change without a conflict lands, and one approval is enough for it.
+//!
+//! Most faults are collected in `Judge::faults`. A method returns `Err` for a fault after which the model is unusable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +41,7 @@ impl Commit {
     }
 }
 
-/// The change that a file belongs to. A rename and an amendment keep it.
+/// Returns the change that a file belongs to: its name up to the first dot. A renamed or amended file keeps that part.
 pub(super) fn change_of(path: &str) -> &str {
     path.split('.').next().unwrap_or(path)
 }
@@ -45,23 +53,28 @@ fn changes_in(commits: &[Commit]) -> BTreeSet<&str> {
 /// An open request.
 #[derive(Default)]
 pub(super) struct Request {
+    /// The commit that the agent has asked to land.
     head: String,
-    /// The head of the branch at the time, until the judge has seen a landing on top of it.
+    /// The head of the branch when the request was made. The judge learns of landings late. While this is `Some`, the
+    /// landings that the judge sees are older than the request. The first landing on top of this head sets it to
+    /// `None`.
     asked_on: Option<String>,
+    /// Whether the commit must land as it is, without a rebase, merge or squash.
     is_exact: bool,
-    /// Its commits that the branch lacked at the time.
+    /// The requested commits that the branch lacked when the request was made.
     commits: Vec<Commit>,
-    /// The refused changes that it may bring only with an approval.
+    /// The refused changes that this request may land only after a new approval.
     needs_approval_of: BTreeSet<String>,
     /// The intent that a person has approved.
     approved: Option<String>,
-    /// Whether persons have refused any work since the approval. That may void it.
+    /// Whether persons have refused any work since this request's approval. A refusal may void the approval.
     may_ask_again: bool,
-    /// How many landings and refusals have touched its files. Each can outdate a review, even before its approval.
+    /// How many landings and refusals have touched the same changes as this request. Each of them can outdate the
+    /// request's review, even before the review is approved. So each excuses one more approval.
     overlaps: usize,
     /// Whether it may end without landing, because it or a part of it was refused, stopped or has failed.
     may_fail: bool,
-    /// Whether it has conflicted with any head since it was made.
+    /// Whether the request has conflicted with any head that the branch has had since the request was made.
     has_conflicted: bool,
 }
 
@@ -74,6 +87,7 @@ impl Request {
         self.commits.iter().any(|it| it.id == commit)
     }
 
+    /// Counts one overlap if `commits` touch a change that this request touches too.
     fn note_overlap(&mut self, commits: &[Commit]) {
         self.overlaps += usize::from(!changes_in(&self.commits).is_disjoint(&changes_in(commits)));
     }
@@ -102,11 +116,14 @@ pub(super) struct Failed {
     pub(super) is_conflict: bool,
 }
 
-/// What is needed to take the last landing back.
+/// What the judge needs to undo the last landing in its model.
 struct Undo {
     intent: String,
+    /// The head of the branch before the landing.
     head: String,
+    /// The files of the branch before the landing.
     files: Files,
+    /// The requested commits that the landing has brought.
     commits: Vec<Commit>,
 }
 
@@ -119,11 +136,15 @@ pub(super) struct Totals {
 
 #[derive(Default)]
 pub(super) struct Judge {
+    /// The head of the branch, according to the landings and rollbacks that the judge has seen.
     head: String,
     files: Files,
+    /// The open requests, by id.
     open: BTreeMap<String, Request>,
+    /// The ids of all commits that have ever been part of a request.
     requested: BTreeSet<String>,
-    /// The edits of each requested commit that has landed, under whatever id.
+    /// The edits of each requested commit that has landed. The key is the commit's id in the request, even if a rebase
+    /// or squash has landed it under another id.
     landed: BTreeMap<String, Vec<Edit>>,
     /// Each refused change, with a commit that adds it.
     refused: BTreeMap<String, String>,
@@ -154,23 +175,27 @@ impl Judge {
         self.requested.contains(&commit.id)
     }
 
-    /// The id by which a person knows the last landing. `None` if that is undone.
+    /// The intent by which a person would refer to the last landing. `None` if nothing has landed, or if the last
+    /// landing was undone.
     pub(super) fn last_intent(&self) -> Option<String> {
         self.last.as_ref().map(|it| it.intent.clone())
     }
 
+    /// Records that an agent has made a request.
     pub(super) fn asked(&mut self, id: String, mut request: Request) {
         request.needs_approval_of = self.refused.keys().cloned().collect();
         self.requested.extend(request.commits.iter().map(|it| it.id.clone()));
         self.open.insert(id, request);
     }
 
+    /// Records that a person has approved a request. A repeated approval is a fault, unless the request is exact, or an
+    /// overlap or a refusal excuses it.
     pub(super) fn approved(&mut self, id: &str, intent: String) -> Result<(), String> {
         self.totals.approvals += 1;
         let request = self.open.get_mut(id).ok_or_else(|| format!("no agent has made request {id}"))?;
         if request.approved.is_some() && !request.is_exact {
             match request.overlaps.checked_sub(1) {
-                Some(left) => request.overlaps = left,
+                Some(unused_overlaps) => request.overlaps = unused_overlaps,
                 None if request.may_ask_again => {}
                 None => self.faults.push(format!("request {id} has needed a second approval")),
             }
@@ -181,7 +206,8 @@ impl Judge {
         Ok(())
     }
 
-    /// A person has declined or removed a request. Its last commit is certainly its own.
+    /// Records that a person has declined or removed a request. Only its last commit counts as refused, because earlier
+    /// commits may belong to other requests.
     pub(super) fn refused(&mut self, id: &str) {
         self.totals.refusals += 1;
         let Some(request) = self.open.get_mut(id) else { return };
@@ -192,30 +218,34 @@ impl Judge {
         self.refuse(head.as_slice());
     }
 
-    /// A person has removed a request, and was warned that a copy can land.
+    /// Records that a person has removed a request before the git gate had read its change. The tool then warns that a
+    /// copy can still land, so the change does not count as refused.
     pub(super) fn removed_unread(&mut self, id: &str) {
         if let Some(request) = self.open.get_mut(id) {
             request.may_fail = true;
         }
     }
 
-    /// A stop has undone the last landing.
+    /// Records that a stop has undone the last landing. The changes that the landing has added count as refused, and
+    /// the stop may end any open request.
     pub(super) fn undone(&mut self) {
         if let Some(undo) = self.last.take() {
             self.totals.refusals += 1;
             let is_new = |path: &str| self.files.contains_key(path) && !has_change(&undo.files, change_of(path));
-            let brought = Vec::from_iter(undo.commits.iter().filter(|it| it.added_file().is_some_and(is_new)).cloned());
+            let adding_commits =
+                Vec::from_iter(undo.commits.iter().filter(|it| it.added_file().is_some_and(is_new)).cloned());
             self.landed.retain(|id, _| undo.commits.iter().all(|it| it.id != *id));
             self.head = undo.head;
             self.files = undo.files;
-            self.refuse(&brought);
+            self.refuse(&adding_commits);
             for request in self.open.values_mut() {
                 request.may_fail = true;
             }
         }
     }
 
-    /// A forge never moves a branch back, so the relay has undone the landing with a commit on top.
+    /// Checks the result of a rollback on a forge, after `undone`. A forge never moves a branch back, so the relay must
+    /// have added exactly one commit that restores the earlier files. That commit becomes the head.
     pub(super) fn reverted(&mut self, head: &str, added: &[Commit], files: &Files) -> Result<(), String> {
         if added.len() != 1 || *files != self.files {
             return Err(format!(
@@ -227,6 +257,7 @@ impl Judge {
         Ok(())
     }
 
+    /// Marks the changes that these commits add as refused.
     fn refuse(&mut self, commits: &[Commit]) {
         for request in self.open.values_mut() {
             request.may_ask_again = true;
@@ -234,19 +265,23 @@ impl Judge {
         for commit in commits {
             let Some(change) = commit.added_file().map(change_of) else { continue };
             self.refused.insert(change.to_owned(), commit.id.clone());
-            // A copy in another open request may be committed already, but a later commit on top is not.
+            // Only the open requests that contain this very commit need a new approval. A request with a copy of the
+            // commit may already have its COMMIT, but a request that builds on top of the commit cannot.
             for request in self.open.values_mut().filter(|it| it.has(&commit.id)) {
                 request.needs_approval_of.insert(change.to_owned());
             }
         }
     }
 
+    /// Records that a request has landed. Checks that the branch has the expected files, and that no refused change has
+    /// returned without an approval.
     pub(super) fn landed(&mut self, id: &str, landing: Landing) -> Result<(), String> {
         let request = self.open.remove(id).ok_or_else(|| format!("no agent has made request {id}"))?;
         self.note_conflicts();
         let commits = self.unlanded(&landing.commits);
         let (mut expected, _) = apply(&self.files, &commits);
-        // An agent's own merge can restore a file that one of its commits has deleted. What both heads have stays.
+        // An agent's own merge can restore a file that one of its commits has deleted. So a file is expected to stay if
+        // the branch and the requested head have the same version of it.
         let common = self.files.iter().filter(|(path, blob)| landing.requested_files.get(*path) == Some(blob));
         expected.extend(common.map(|(path, blob)| (path.clone(), blob.clone())));
         let is_merged = merge_with_amendment(&self.files, &commits).is_some_and(|it| it == landing.files);
@@ -255,6 +290,7 @@ impl Judge {
             let what = if expected.contains_key(path) { "lacks the requested version of" } else { "has" };
             self.faults.push(format!("request {id} is reported as landed, but the branch {what} {path}"));
         }
+        // Look at each change that this landing has added to the branch.
         for change in landing.files.keys().map(|it| change_of(it)).filter(|it| !has_change(&self.files, it)) {
             if request.needs_approval_of.contains(change) {
                 self.faults
@@ -262,7 +298,8 @@ impl Judge {
             }
             self.refused.remove(change);
         }
-        // A child gets its review only after this landing.
+        // This landing can outdate the reviews of other open requests. Skip the requests that were made after it. Also
+        // skip children (requests that build on this one), because a child gets its review only after this landing.
         for other in self.open.values_mut().filter(|it| it.asked_on.is_none() && !it.has(&request.head)) {
             other.note_overlap(&commits);
         }
@@ -284,8 +321,11 @@ impl Judge {
         Ok(())
     }
 
-    /// These requests have ended without landing, in an unknown order.
+    /// Records that these requests have ended without landing. It is a fault if such a request could have landed, and
+    /// nothing excuses its failure.
     pub(super) fn failed(&mut self, failures: &[Failed]) {
+        // A failure excuses every other request that shares a commit with it. The order of the failures is unknown, so
+        // apply all these excuses before judging any failure.
         for failure in failures {
             let commits = self.unlanded(&failure.commits);
             for (_, other) in self.open.iter_mut().filter(|(id, _)| **id != failure.id) {
@@ -294,16 +334,17 @@ impl Judge {
         }
         for failure in failures {
             let Some(request) = self.open.remove(&failure.id) else { continue };
-            let is_possible = self.fits(&failure.commits) && (failure.is_fast_forward || !request.is_exact);
+            let could_land = self.fits(&failure.commits) && (failure.is_fast_forward || !request.is_exact);
             let may_conflict = request.has_conflicted || !failure.is_fast_forward && self.has_copy(&failure.commits);
             let is_excused = request.may_fail || failure.is_conflict && may_conflict;
-            if is_possible && !is_excused {
+            if could_land && !is_excused {
                 self.faults.push(format!("the honest request {} has not landed: {}", failure.id, failure.summary));
             }
         }
     }
 
-    /// A request can end on any head since it was made, although the next landing would have removed its conflict.
+    /// Marks each open request that conflicts with the current head, before a landing replaces that head. Such a
+    /// request may end as a conflict, even if a later landing removes the conflict.
     fn note_conflicts(&mut self) {
         let mut open = std::mem::take(&mut self.open);
         for request in open.values_mut() {
@@ -325,6 +366,7 @@ impl Judge {
         self.unlanded(commits).iter().flat_map(|it| &it.edits).any(has_landed)
     }
 
+    /// Returns those of `commits` that have not landed yet.
     fn unlanded(&self, commits: &[Commit]) -> Vec<Commit> {
         commits.iter().filter(|it| !self.landed.contains_key(&it.id)).cloned().collect()
     }
@@ -334,7 +376,8 @@ fn has_change(files: &Files, change: &str) -> bool {
     files.keys().any(|it| change_of(it) == change)
 }
 
-/// The files after these commits, and whether each edit has found the file that it expected.
+/// Applies the commits to `files`. Returns the resulting files, and `true` if there was no conflict: every edit has
+/// found the version of its file that it expected.
 fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
     let mut files = files.clone();
     let mut applies = true;
@@ -348,23 +391,26 @@ fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
     (files, applies)
 }
 
-/// The files that git merges if these commits rename or delete a file, and the branch has an amended version of it.
-/// `None` if the branch has no such version, or if git finds a conflict.
+/// Predicts git's merge in one special case: the commits rename or delete a file, and the branch (`files`) has an
+/// amended version of that file. For a rename, git puts the amended content under the new name. Returns the merged
+/// files, or `None` if the branch has no amended version, or if git would find a conflict.
 fn merge_with_amendment(files: &Files, commits: &[Commit]) -> Option<Files> {
     let edits = Vec::from_iter(commits.iter().flat_map(|it| &it.edits));
     let is_amended =
         |edit: &&Edit| edit.old.is_some() && files.get(&edit.path).is_some_and(|it| edit.old.as_ref() != Some(it));
+    // Return `None` unless the special case applies.
     edits.iter().copied().find(is_amended)?;
 
     // Git compares only the first and the last version of each path.
-    let mut whole = BTreeMap::<&str, Edit>::new();
+    let mut net_edits = BTreeMap::<&str, Edit>::new();
     for edit in edits {
-        whole.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
+        net_edits.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
     }
-    whole.retain(|_, it| it.old != it.new);
-    let mut merged = apply(files, &[Commit { id: String::new(), edits: whole.values().cloned().collect() }]).0;
-    for removal in whole.values().filter(is_amended) {
-        let renamed = whole.values().find(|it| it.new == removal.old)?;
+    net_edits.retain(|_, it| it.old != it.new);
+    let mut merged = apply(files, &[Commit { id: String::new(), edits: net_edits.values().cloned().collect() }]).0;
+    for removal in net_edits.values().filter(is_amended) {
+        // If no other path gets the removed content, the file was deleted, and that conflicts with the amendment.
+        let renamed = net_edits.values().find(|it| it.new == removal.old)?;
         merged.insert(renamed.path.clone(), files[&removal.path].clone());
     }
     Some(merged)

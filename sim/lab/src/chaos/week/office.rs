@@ -1,5 +1,9 @@
-//! The place of a week: a development organism, and a work tree for each agent. All that the judge sees comes from the
-//! tool and from git.
+//! The *office* in which `redlatch chaos --week` plays: a temporary folder with a development organism, and a git work
+//! tree for each agent.
+//!
+//! The office runs git and the *tool* (the program `redlatch` under test) for the agents and persons. Everything that
+//! the judge learns comes from the output of these two programs. A parameter `place` is the name of the work tree in
+//! which a command runs.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -21,24 +25,25 @@ use super::gitea::Gitea;
 use super::judge::{Commit, Edit, Files};
 use crate::chaos::system::{self, failed};
 
-/// The organism has the first agent from its founding. The last one gets no grant, so persons decide its landings.
+/// The first agent exists from the organism's founding, and the others are admitted later. The last agent gets no
+/// grant, so persons decide its landings.
 pub(super) const AGENTS: [&str; 4] = ["agent", "bob", "carol", "dave"];
 /// The check takes a moment, so that requests overlap.
 const CHECK: &str = "sleep 0.3 && ls";
-/// What a proposal for a grant names as its reasons.
+/// A proposal for a grant must refer to a dataset and a rollback plan. These options give the README as both.
 pub(super) const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
-/// How long the organism may take for a start, or for all open requests.
+/// How long the organism may take to start, or to work through all open requests.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The work tree from which persons act. All work trees share its objects.
 const SHARED: &str = "shared";
-/// The repository with hooks, as a work tree finds it.
+/// The path of the gated repository relative to a work tree, if the week is played without Gitea.
 const GATED_COPY: &str = "../organism/repositories/demo.git";
 
 pub(super) struct Office {
     tool: PathBuf,
     folder: TempDir,
-    /// Without it, the git gate has hooks.
+    /// The repository on Gitea. With `None`, the repository is local, and the git gate consists of hooks.
     gitea: Option<Gitea>,
     /// The process `redlatch dev`.
     services: Option<Child>,
@@ -51,14 +56,14 @@ impl Office {
         let folder = tempfile::Builder::new().prefix("redlatch-week-").tempdir();
         let folder = folder.map_err(|it| failed(format!("cannot create a temporary folder: {it}")))?;
         let mut office = Office { tool, folder, gitea, services: None };
-        if let Err(failure) = office.furnish().await {
+        if let Err(failure) = office.set_up().await {
             office.stop().await;
             return Err(failure);
         }
         Ok(office)
     }
 
-    async fn furnish(&mut self) -> Result<(), Failure> {
+    async fn set_up(&mut self) -> Result<(), Failure> {
         self.git("", &format!("init -q -b main {SHARED}")).await?;
         self.write(SHARED, "README", "A team's week\n")?;
         self.git(SHARED, "add README").await?;
@@ -75,6 +80,7 @@ impl Office {
         }
         let promote = format!("grant promote {JUSTIFICATION}");
         let reach = "--budget 100000 --action land --risk low --resource demo:refs/heads/";
+        // Give the second and the third agent a grant, and raise it tier by tier to A3, at which an agent lands alone.
         for agent in &AGENTS[1..3] {
             self.decide(&format!("{promote} --subject {agent} {reach}")).await?;
             for _tier in ["A2", "A3"] {
@@ -84,7 +90,8 @@ impl Office {
         Ok(())
     }
 
-    /// Refuses a repository with any ref, so that a wrong URL cannot spoil a real project.
+    /// Pushes the first commit to Gitea. Refuses a repository that already has a ref, so that a wrong URL cannot spoil
+    /// a real project.
     async fn push_first_commit(&self, url: &str) -> Result<(), Failure> {
         Gitea::write_settings(self.folder.path())?;
         if !self.git(SHARED, &format!("ls-remote -- {url}")).await?.is_empty() {
@@ -157,7 +164,7 @@ impl Office {
         self.folder.path().join("organism")
     }
 
-    /// A program in a work tree, without the caller's settings for redlatch and git.
+    /// Builds a command that runs `program` in a work tree, without the user's settings for redlatch and git.
     fn program(&self, program: &Path, place: &str) -> Command {
         let mut command = Command::new(program);
         for (name, _) in environment::all() {
@@ -176,7 +183,7 @@ impl Office {
         command
     }
 
-    /// The tool with these words, in a work tree.
+    /// Builds a command that runs the tool in a work tree. `words` has the arguments, separated by spaces.
     pub(super) fn command(&self, place: &str, words: &str) -> Command {
         let mut command = self.program(&self.tool, place);
         command.arg("--dir").arg(self.organism()).args(words.split(' '));
@@ -188,6 +195,7 @@ impl Office {
         let output = system::output(&mut self.command(SHARED, &format!("-o json {words}"))).await?;
         match (output.status.code(), serde_json::from_slice(&output.stdout)) {
             (Some(0), Ok(answer)) => Ok(Some(answer)),
+            // Exit code 3 means refused.
             (Some(3), _) => Ok(None),
             _ => Err(failed(format!("redlatch {words} failed: {}", String::from_utf8_lossy(&output.stderr)))),
         }
@@ -199,8 +207,9 @@ impl Office {
         serde_json::from_str(&printed).map_err(|it| failed(format!("redlatch {words} has printed no JSON: {it}")))
     }
 
-    /// Pauses until the queue looks settled, or cannot be read. The caller then asks the tool again. Polling with the
-    /// tool itself would take a fifth of a core, for its starts and handshakes.
+    /// Waits until `is_settled` accepts the queue's entries, the queue cannot be read, or `PATIENCE` has passed. The
+    /// caller then reads the queue with the tool. This wait uses the client library, because polling with the tool
+    /// would take a fifth of a core for process starts and handshakes.
     pub(super) async fn wait_for_queue(&self, is_settled: fn(&[Value]) -> bool) {
         let begun = Monotonic::now();
         world::sleep(POLL_INTERVAL).await;
@@ -253,6 +262,8 @@ impl Office {
         let mut commits: Vec<Commit> = Vec::new();
         // With a commit graph, some versions of git ignore `--right-only` here.
         for line in self.git(SHARED, &format!("-c core.commitGraph=false {log}")).await?.lines() {
+            // A line is either a commit's id, or one edit of that commit. A blob id of only zeros means that there is
+            // no file.
             let blob = |id: &str| Some(id.to_owned()).filter(|it| it.bytes().any(|it| it != b'0'));
             match (&Vec::from_iter(line.split_whitespace())[..], commits.last_mut()) {
                 ([id], _) => commits.push(Commit { id: (*id).to_owned(), edits: Vec::new() }),
@@ -265,7 +276,7 @@ impl Office {
         Ok(commits)
     }
 
-    /// Whether a commit has another one in its history.
+    /// Whether the commit `older` is `newer` or one of its ancestors.
     pub(super) async fn contains(&self, newer: &str, older: &str) -> Result<bool, Failure> {
         Ok(self.git(SHARED, &format!("rev-list -1 --right-only {newer}...{older}")).await?.is_empty())
     }

@@ -1,4 +1,7 @@
-//! What the persons of a week do, and how the judge learns what has become of each request.
+//! The moves of the persons in `redlatch chaos --week`: they approve, decline, remove and roll back landing requests.
+//!
+//! Before most of these moves, the queue must *settle*: every request has either ended or waits for persons. At that
+//! point the judge is told the outcome of each request that has ended.
 
 use redlatch_base::world::{self, Monotonic};
 use serde_json::Value;
@@ -7,15 +10,17 @@ use super::judge::{Failed, Landing};
 use super::office::{JUSTIFICATION, PATIENCE, POLL_INTERVAL, text};
 use super::{Halt, Week};
 
-/// Whether a request can go on only after a person's answer: its own, or that about a request before it.
+/// Whether a request can continue only after a person has answered, either about this request or about a request that
+/// it waits behind.
 fn waits_for_persons(entry: &Value, queue: &[Value]) -> bool {
-    let before =
+    let blocker_of =
         |entry: &Value| queue.iter().find(|it| entry["state"] == "behind" && it["request"] == entry["waits_for"][0]);
-    std::iter::successors(Some(entry), |it| before(it)).take(queue.len()).any(|it| it["state"] == "persons")
+    // Follow the chain of blocking requests. `take` ends the search if the chain is a cycle.
+    std::iter::successors(Some(entry), |it| blocker_of(it)).take(queue.len()).any(|it| it["state"] == "persons")
 }
 
 impl Week {
-    /// Approves one request. Returns whether any has waited for persons.
+    /// Approves one request. Returns `false` if no request waits for persons.
     pub(super) async fn approve(&mut self) -> Result<bool, Halt> {
         let Some(entry) = self.next_review().await? else { return Ok(false) };
         let id = text(&entry["request"]);
@@ -34,13 +39,15 @@ impl Week {
         Ok(())
     }
 
-    /// Takes a request out of the queue, while the others go on: the first that the gate has begun with, or the newest.
+    /// Removes a request from the queue, without waiting for the queue to settle. Chooses the first request on which
+    /// the git gate has begun to work, or else the newest request.
     pub(super) async fn remove(&mut self) -> Result<(), Halt> {
         let queue = self.queue().await?;
         let Some(entry) = queue.iter().find(|it| it["state"] != "gate").or(queue.last()) else { return Ok(()) };
         let id = text(&entry["request"]);
         if let Some(removed) = self.office.ask(&format!("--as approver queue remove {id} --reason no")).await? {
             self.note(&format!("a person removes request {id}"));
+            // The tool warns if the git gate had not read the change yet, so that a copy of it can still land.
             if text(&removed["summary"]).contains("WARNING") {
                 self.judge.removed_unread(&id);
             } else {
@@ -58,12 +65,13 @@ impl Week {
         self.start_anew(agent).await?;
         self.note(&format!("a person rolls back intent {intent}"));
         self.office.answer(&format!("red raise --scope intent:{intent} --verb rollback --reason no")).await?;
-        let landed = self.judge.head().to_owned();
+        let undone_head = self.judge.head().to_owned();
         self.judge.undone();
         let begun = Monotonic::now();
         let mut head = self.office.head().await?;
-        // The reset is refused until the stop is complete.
-        while head == landed || self.office.decide("reset --cause undone").await.is_err() {
+        // Wait until the rollback has moved the branch. Then retry the reset, which is refused until the stop is
+        // complete.
+        while head == undone_head || self.office.decide("reset --cause undone").await.is_err() {
             if begun.elapsed() > PATIENCE {
                 return Err(Halt::Fault(format!("the rollback of intent {intent} does not end")));
             }
@@ -71,12 +79,12 @@ impl Week {
             head = self.office.head().await?;
         }
         if self.office.has_forge() {
-            let added = self.office.commits(&landed, &head).await?;
+            let added = self.office.commits(&undone_head, &head).await?;
             let files = self.office.files(&head).await?;
             self.judge.reverted(&head, &added, &files).map_err(Halt::Fault)?;
         }
         self.judge.check_head(&head).map_err(Halt::Fault)?;
-        // An agent without a grant has none to restore.
+        // Restore the grants that the reset has lowered. Ignore a failed proposal: there may be no grant to restore.
         if let Some(proposed) = self.office.ask(&format!("propose grant restore {JUSTIFICATION}")).await.ok().flatten()
         {
             self.office.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await?;
@@ -84,6 +92,8 @@ impl Week {
         Ok(())
     }
 
+    /// Lets the queue settle, and picks at random a request that persons can decide. `None` if there is no such
+    /// request.
     async fn next_review(&mut self) -> Result<Option<Value>, Halt> {
         let mut queue = self.settle().await?;
         queue.retain(|it| it["state"] == "persons");
@@ -94,7 +104,9 @@ impl Week {
         Ok(self.office.answer("queue").await?["entries"].as_array().cloned().unwrap_or_default())
     }
 
-    /// Waits until every open request needs persons, and lets the judge see the others. Returns the open ones.
+    /// Waits until every request in the queue waits for persons. Then reports the requests that have ended to the
+    /// judge.
+    /// Returns the entries that are still in the queue.
     async fn settle(&mut self) -> Result<Vec<Value>, Halt> {
         let begun = Monotonic::now();
         let mut queue = self.queue().await?;
@@ -119,7 +131,7 @@ impl Week {
         Ok(queue)
     }
 
-    /// Shows the judge each landing in the order of the branch.
+    /// Reports these landings to the judge, in the order of their commits on the branch.
     async fn judge_landings(&mut self, landed: &[Value]) -> Result<(), Halt> {
         let head = self.office.head().await?;
         let history = self.office.commits(self.judge.head(), &head).await?;
