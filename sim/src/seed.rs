@@ -1,5 +1,7 @@
-//! The source of all random choices. Keys, plans and delays each have their own stream of one seed. An
-//! additional draw in one place therefore changes nothing elsewhere.
+//! The source of all random choices in a simulated run.
+//!
+//! Each user of randomness names its *purpose* with a string, and gets a separate stream that depends only on the seed
+//! and that string. So taking one more random number in one place does not change the numbers anywhere else.
 
 use std::ops::RangeInclusive;
 

@@ -1,8 +1,8 @@
-//! A fingerprint of the state after every applied entry.
+//! Computes a fingerprint of a node's state after every applied entry, so that an invariant can compare the nodes.
 //!
-//! All nodes apply the same entries. The state of the first node is hashed. The states of the other nodes are
-//! compared with it, field by field. The hash is not cryptographic: encoding each state for SHA-256 would
-//! take almost a third of a run, and no state here is chosen to collide.
+//! All nodes apply the same entries. So only the state of the first node that applies an entry is hashed. The states of
+//! the other nodes are compared with that state, field by field. The hash is not cryptographic: encoding each state for
+//! SHA-256 would take almost a third of a run, and no attacker here chooses states that collide.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -44,7 +44,8 @@ fn fingerprint(value: &impl Hash) -> Digest {
     Digest::of(&hasher.finish().to_be_bytes())
 }
 
-/// Hashes eight bytes in a step. Each step is a bijection, so a change of one word always changes the result.
+/// Hashes one word of eight bytes in each step. Each step is a bijection, so a change of one word always changes the
+/// result.
 struct WordHasher(u64);
 
 impl Hasher for WordHasher {
@@ -63,7 +64,7 @@ impl Hasher for WordHasher {
         /// 2^64 divided by the golden ratio. It is odd, so the multiplication is a bijection.
         const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
         let product = (self.0 ^ word ^ MULTIPLIER).wrapping_mul(MULTIPLIER);
-        // After one round, a change of the highest bits could cancel a change in the next word.
+        // Mix a second time. With only one round, a change in the next word could cancel a change of the highest bits.
         let product = (product ^ (product >> 32)).wrapping_mul(MULTIPLIER);
         self.0 = product ^ (product >> 32);
     }

@@ -8,7 +8,10 @@
 //!   run(span)    ─▶ simulated time passes, invariants::check at every step
 //! ```
 //!
-//! The scenario decides what happens and when. This file carries it out.
+//! The scenario decides what happens and when. This file carries it out, with the simulation library madsim.
+//!
+//! A *seat* is a node's machine: its disk and settings, which outlive its process. The *stage* has what all processes
+//! share, such as the trace and the record of events that the invariants read. A *step* is one check of all invariants.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
@@ -75,7 +78,7 @@ impl Failure {
     }
 }
 
-/// A node as the world controls it. The seat is the node's disk and settings, which outlive its process.
+/// A node as the world controls it: its seat, and madsim's handle for its process.
 struct SimulatedNode {
     seat: Arc<Seat>,
     handle: NodeHandle,
@@ -88,7 +91,7 @@ pub struct World {
     pub seed: Seed,
     /// What all processes of the run share.
     pub stage: Stage,
-    /// One for every node that can ever exist in this world.
+    /// A seat for every node that can ever exist in this world, including nodes that have not joined yet.
     seats: Vec<Arc<Seat>>,
     /// The nodes that exist, in ascending order.
     simulated_nodes: Vec<SimulatedNode>,
@@ -257,7 +260,7 @@ impl World {
         }
     }
 
-    /// Records that the faults have ended.
+    /// Records that the faults have ended. Invariants about liveness count their deadlines from this moment.
     pub fn mark_faults_ended(&self) {
         self.stage.history().faults_ended_us = Some(self.stage.now_us());
     }
@@ -299,9 +302,9 @@ impl World {
             }
             Fault::SlowDisk(node, ms) => self.set_sync_time(node, ms),
             Fault::FailedSync(node) => self.seat(node).disk().fail_syncs(1),
-            Fault::FullDisk(node, left) => {
+            Fault::FullDisk(node, free_bytes) => {
                 let disk = self.seat(node).disk();
-                disk.set_budget(Some(disk.used() + left));
+                disk.set_budget(Some(disk.used() + free_bytes));
             }
             Fault::FreeDisks => {
                 for node in self.nodes() {
@@ -326,7 +329,7 @@ impl World {
         self.seat(node).disk().kill();
     }
 
-    /// Cuts the power of these nodes at the same moment.
+    /// Cuts the power of these nodes at the same moment. On each disk, the oldest `keep` unsynced writes survive.
     fn power_loss(&mut self, nodes: &[u64], keep: usize) {
         for node in nodes {
             self.take_down(*node);
@@ -390,7 +393,8 @@ impl World {
         self.set_sync_time(node, HEALTHY_MS);
     }
 
-    /// Stops a node and gives it a store that belongs to the journal's present history, or an outdated one.
+    /// Stops a node and gives it a store, for the scenarios with a recovery. `is_outdated` says that the store is from
+    /// before the recovery. Otherwise the store belongs to the journal's present history.
     pub fn insert_store(&mut self, node: u64, store: SimDisk, is_outdated: bool) {
         self.take_down(node);
         let what = if is_outdated { "old" } else { "restored" };
@@ -430,6 +434,7 @@ impl World {
         NetSim::current().clog_link(from, to);
     }
 
+    /// Repairs all links between nodes.
     fn heal(&self) {
         self.stage.half_open.end_between_nodes();
         self.narrow_links.end();
@@ -472,7 +477,7 @@ fn watch_calls(stage: Stage) {
         if stage.half_open.loses(&caller.name, &callee.name) {
             return Fate::Lost;
         }
-        // The trace has one line for a stream, not one for each of its messages.
+        // `sent` is `None` for a message within a stream. The trace has one line for the stream, and none for these.
         let Some(sent) = sent else {
             return Fate::Arrives;
         };
@@ -493,7 +498,7 @@ fn describe_node(raft: &Raft) -> String {
     )
 }
 
-/// The seat whose node claims to lead in the highest term.
+/// Returns the number and the handle of the node that claims to lead in the highest term.
 pub fn leader_of<'a>(seats: impl Iterator<Item = &'a Arc<Seat>>) -> Option<(u64, Raft)> {
     let running = seats.filter_map(|seat| seat.raft().map(|raft| (seat.id, raft)));
     running.filter(|(_, raft)| raft.leads()).max_by_key(|(_, raft)| raft.metrics().term)

@@ -1,4 +1,7 @@
-//! People admit an agent, and a node in the place of a dead one. No configuration has the address of that node.
+//! The scenario `node_is_replaced`: people admit an agent, and then a new node that replaces a dead node.
+//!
+//! No configuration file contains the address of the new node. The other processes must learn it from the admission,
+//! which is part of the roster.
 
 use std::time::Duration;
 
@@ -18,10 +21,13 @@ use crate::world::{Failure, World};
 
 /// How long a change of the organism may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
-/// How long the verifiers may take to learn a roster. An earlier ballot ends, and only `land` would propose again.
+/// How long the verifiers may take to learn a new roster. The scenario waits this long before a landing, because an
+/// earlier ballot would end without a decision, and the simulated agent does not propose again.
 const LEARNING_TIME: Duration = Duration::from_secs(2);
 
-/// Forged changes come between the decided ones. At the end a second founding node dies, so every party needs the new one.
+/// Runs the scenario. Between the lawful changes it tries forged changes, which the journal must refuse.
+///
+/// At the end a second founding node dies, so the last landing succeeds only if every party works with the new node.
 pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
@@ -33,15 +39,16 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
     let dead = world.next_node(leader);
     world.apply_fault(Fault::Kill(dead));
     join(world, &load, dead).await?;
-    let forged = run_outside(world, {
+    let forged_removal = run_outside(world, {
         let load = load.clone();
         async move { load.remove_undecided(NodeId(dead)).await }
     });
-    let is_removed = world.until("the journal answers", CHANGE_TIMEOUT, |_| forged()).await?;
+    let is_removed = world.until("the journal answers", CHANGE_TIMEOUT, |_| forged_removal()).await?;
     expect(!is_removed, || "a node has left before its successor could vote".to_owned())?;
     world.run(LEARNING_TIME).await?;
     land(world, &parties, &load, FREE_AGENT, "before the newcomer runs").await?;
 
+    // Start the process of the new node.
     world.add();
     let is_replaced = |_: &World| load.roster()?.node(NodeId(dead)).is_none().then_some(());
     world.until("the dead node has left", CHANGE_TIMEOUT, is_replaced).await?;
@@ -54,7 +61,8 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
     Ok(load.counts())
 }
 
-/// People approve two admissions. The first one shows them the fingerprint of another key.
+/// Tries to admit two agents, whose real key is key 1. The first admission shows people key 2 instead, so the journal
+/// must refuse it. The second admission shows the real key, and must succeed.
 async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure> {
     for (number, shown_key) in [(1, 2), (2, 1)] {
         let [mut agent, shown] = [1, shown_key].map(|key| client(&world.stage.organism, number, key));

@@ -1,4 +1,7 @@
-//! All workloads run together under REDs of every scope, with resets and rollbacks, while leaders are killed.
+//! The scenario `all_workloads`: every kind of work runs under REDs of every scope, with resets and rollbacks.
+//!
+//! The *drill* in `workload/drill.rs` does the work, raises the REDs and resets the stops. This file kills leaders
+//! meanwhile, and waits for the end of the drill.
 
 use std::time::Duration;
 
@@ -8,12 +11,14 @@ use crate::liveness::settle;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// How often the leader is killed, and for how long each one leads at most.
+/// How many times the leader is killed.
 const KILLS: u64 = 2;
+/// The longest wait before each kill, in milliseconds.
 const TERM_MS_MAX: u64 = 20_000;
 const DRILL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The invariants judge the stops. This function checks that the drill has not been empty.
+/// Runs the scenario. The invariants check that the stops are obeyed. This function only checks that the drill has
+/// included at least one rollback and one admission.
 pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::for_drill(world);
     let mut rng = world.seed.rng("scenario");

@@ -1,5 +1,7 @@
-//! Three brains share the memory for one, while their disk is slow or full and their process loses power.
-//! Meanwhile subjects start and cancel jobs.
+//! The scenario `brain`: one service serves three brains, but may keep only one of them in memory. So it must evict
+//! brains and load them again.
+//!
+//! The service's disk is slow and at times full, and its machine loses power. Meanwhile subjects start and cancel jobs.
 
 use std::time::Duration;
 
@@ -11,8 +13,9 @@ use crate::liveness::{SETTLE_TIMEOUT, settle};
 use crate::workload::{BrainHost, Counts, Workload};
 use crate::world::{Failure, World};
 
+/// How many times the service starts. Each process ends with a power loss.
 const PROCESSES: u64 = 3;
-/// Some jobs take longer than their deadline on such a disk.
+/// The delay of the slow disk. It is long enough that some jobs miss their deadline.
 const DISK_TIME: Duration = Duration::from_millis(250);
 
 pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
@@ -23,6 +26,7 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
         let process = Handle::current().create_node().name("brain").build();
         set_disk(process.id(), DISK_TIME);
         process.spawn(host.clone().run(number));
+        // The disk for checkpoints has room, is full, and has room again. Each phase waits for one counter to rise.
         for (is_full, awaited) in [(false, "brain writes"), (true, "failed checkpoints"), (false, "checkpoints")] {
             host.checkpoints.set_full(is_full);
             let before = load.counts().of(awaited);
@@ -37,6 +41,7 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
     }
     settle(world, &load, &[]).await?;
     let counts = load.counts();
+    // Without an eviction, each process would load each of the three brains at most once.
     expect(counts.of("brains loaded") > 3 * PROCESSES, || format!("no brain was evicted: {counts}"))?;
     Ok(counts)
 }

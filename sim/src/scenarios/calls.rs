@@ -1,4 +1,8 @@
-//! Scenarios about guarded calls: two effectors race for each call, and two agents ask for the same call.
+//! Scenarios about guarded calls. In `calls`, two effectors race for each call. In `repeated_calls`, two agents ask for
+//! the same call.
+//!
+//! Both effectors run in the party `GATE`, in place of the git hooks. The run's history records the start of a call in
+//! `gate.moved`, like the move of a ref.
 
 use std::time::Duration;
 
@@ -14,7 +18,7 @@ use crate::organism::GATE;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// How many calls meet a crash.
+/// Number of calls during which the effectors are killed.
 const CRASHES: u8 = 8;
 /// About how long a call takes from its commit to its outcome, in milliseconds.
 const CALL_MS: u64 = 3_000;
@@ -22,16 +26,18 @@ const CALL_MS: u64 = 3_000;
 const RESTART_TIME: Duration = Duration::from_secs(10);
 /// About how long an agent needs to freeze a call, in milliseconds.
 const FREEZE_MS: u64 = 80;
-/// For each round: the order to refund, whether the agents ask for a second run, and how many of their calls run.
+/// The rounds of `repeated_calls`. Each tuple has the id of the order that both agents want to refund, whether they
+/// explicitly ask for a second run, and how many of their two calls must run.
 const REFUNDS: [(&str, bool, u64); 4] = [("a", false, 1), ("b", false, 1), ("a", true, 2), ("b", false, 0)];
 
-/// Effectors and the leader are killed during calls, and a RED comes.
+/// Kills the effectors, and sometimes the leader, at a random moment of each call. At the end a RED stops a committed
+/// call, which must then never start.
 pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
     world.stage.history().gate.has_effectors = true;
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
-    let calm = commit(world, &load, "calm").await?;
-    wait_until_reported(world, calm, OutcomeKind::Done).await?;
+    let undisturbed_call = commit(world, &load, "calm").await?;
+    wait_until_reported(world, undisturbed_call, OutcomeKind::Done).await?;
     for number in 0..CRASHES {
         commit(world, &load, &format!("crash {number}")).await?;
         let leader = first_leader(world).await?;
@@ -67,8 +73,8 @@ pub(super) async fn repeated(world: &mut World) -> Result<Counts, Failure> {
     for (round, (order, is_again, expected_runs)) in REFUNDS.into_iter().enumerate() {
         let leader = first_leader(world).await?;
         let answers = [1, 2].map(|agent| {
-            let own_rng = load.rng(&format!("refund {round} of agent {agent}"));
-            run_outside(world, load.clone().ask_for_refund(agent, order, is_again, own_rng))
+            let agent_rng = load.rng(&format!("refund {round} of agent {agent}"));
+            run_outside(world, load.clone().ask_for_refund(agent, order, is_again, agent_rng))
         });
         world.run(Duration::from_millis(rng.below(FREEZE_MS))).await?;
         world.apply_fault(Fault::Kill(leader));
@@ -95,6 +101,7 @@ async fn approve_and_run(world: &mut World, load: &Workload, intent: IntentDiges
     wait_until_reported(world, intent, OutcomeKind::Done).await
 }
 
+/// Has a person approve a new call, and waits until the call is committed. `purpose` selects the random stream.
 async fn commit(world: &mut World, load: &Workload, purpose: &str) -> Result<IntentDigest, Failure> {
     let (people, mut rng) = (load.clone(), world.seed.rng(purpose));
     let committed = run_outside(world, async move { people.commit_call(&mut rng).await });

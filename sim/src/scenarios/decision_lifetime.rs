@@ -1,4 +1,5 @@
-//! A scenario about decisions that outlive their leader: a new leader must not extend their lifetime.
+//! The scenario `life_across_leaders`, about decisions that outlive their leader. A decision expires after five
+//! minutes, and a new leader must not extend that time.
 
 use redlatch_types::command::RawCommand;
 
@@ -9,8 +10,8 @@ use crate::liveness::settle;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// How long each leader leads by the clocks of the nodes. Three leaders together lead for less than the five
-/// minutes of a decision, and four lead for longer.
+/// How far the nodes' clocks advance under each leader. A decision is still valid after three such steps, and has
+/// expired after four.
 const TIME_PER_LEADER_MS: i64 = 85_000;
 
 /// Two decisions wait while one leader after another is killed. Each new leader tries to decide again. The
@@ -38,8 +39,8 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Counts, Failure>
     Ok(load.counts())
 }
 
-/// Moves all clocks ahead by the time of one leader, kills the leader, and moves the coordinator to the next
-/// one.
+/// Moves all clocks ahead by another `TIME_PER_LEADER_MS`, kills the leader, and attaches the coordinator to the next
+/// leader. `leader_number` counts the killed leaders, from 1.
 async fn replace_leader(coordinator: &mut HostileCoordinator<'_>, leader_number: i64) -> Result<(), Failure> {
     let world = &mut *coordinator.world;
     let leader = first_leader(world).await?;

@@ -18,7 +18,7 @@ use crate::liveness::{SETTLE_TIMEOUT, settle};
 use crate::workload::{Counts, Plan, Workload};
 use crate::world::{Failure, World};
 
-/// More entries than the leader keeps after a snapshot.
+/// How many log entries a node misses while it is down. The leader keeps fewer entries than this after a snapshot.
 const ENTRIES_AWAY: u64 = 1_300;
 
 /// All nodes lose power at the same moment, under load.
@@ -32,7 +32,7 @@ pub(super) async fn all_lose_power(world: &mut World, options: &Options) -> Resu
         let served = |_: &World| (load.counts().of("frozen") > before + 8).then_some(());
         world.until("freezes are acknowledged", span, served).await?;
         world.run(Duration::from_millis(rng.below(300))).await?;
-        // With 0, no unsynced write survives. Otherwise the log is torn somewhere.
+        // How many of each node's oldest unsynced writes survive. With more than 0, the log may be torn among them.
         let keep = usize::try_from(rng.below(3)).unwrap_or_default();
         world.apply_fault(Fault::PowerLossEverywhere(keep));
         world.run(Duration::from_millis(rng.below(500))).await?;
@@ -48,12 +48,12 @@ pub(super) async fn voter_loses_power(world: &mut World) -> Result<Counts, Failu
     for _ in 0..4 {
         let leader = first_leader(world).await?;
         world.run(Duration::from_secs(1)).await?;
-        let before: Vec<u64> = world.nodes().map(|node| last_vote(world, node).term).collect();
+        let terms_before: Vec<u64> = world.nodes().map(|node| last_vote(world, node).term).collect();
         world.apply_fault(Fault::Isolate(leader));
         let voter = world
             .until("a node votes", SETTLE_TIMEOUT, |world| {
-                world.nodes().zip(&before).find_map(|(node, before)| {
-                    (node != leader && last_vote(world, node).term > *before).then_some(node)
+                world.nodes().zip(&terms_before).find_map(|(node, term_before)| {
+                    (node != leader && last_vote(world, node).term > *term_before).then_some(node)
                 })
             })
             .await?;
@@ -79,18 +79,19 @@ fn last_vote(world: &World, node: u64) -> VoteSeen {
 }
 
 /// Cuts a leader off until another one leads, and then reconnects it. Returns whether the old leader
-/// truncates its log. In that case it stands still right after the truncation.
-async fn crashes_at_truncation(world: &mut World, old: u64) -> Result<bool, Failure> {
+/// truncates its log. If so, a trap in its disk halts it right after the truncation, so that the caller can cut its
+/// power at exactly that point.
+async fn crashes_at_truncation(world: &mut World, old_leader: u64) -> Result<bool, Failure> {
     world.run(Duration::from_secs(2)).await?;
-    world.apply_fault(Fault::Isolate(old));
-    another_leader(world, old).await?;
+    world.apply_fault(Fault::Isolate(old_leader));
+    another_leader(world, old_leader).await?;
     world.run(Duration::from_secs(3)).await?;
-    world.seat(old).crash_trap().arm(CrashAt::Truncate);
+    world.seat(old_leader).crash_trap().arm(CrashAt::Truncate);
     world.apply_fault(Fault::Heal);
-    let was_triggered = |world: &World| world.seat(old).crash_trap().was_triggered().then_some(());
+    let was_triggered = |world: &World| world.seat(old_leader).crash_trap().was_triggered().then_some(());
     match world.until("the old leader truncates its log", SETTLE_TIMEOUT, was_triggered).await {
         Err(Failure::Stuck { .. }) => {
-            world.seat(old).crash_trap().disarm();
+            world.seat(old_leader).crash_trap().disarm();
             Ok(false)
         }
         other => other.map(|()| true),
@@ -100,16 +101,16 @@ async fn crashes_at_truncation(world: &mut World, old: u64) -> Result<bool, Fail
 /// A deposed leader truncates its log and loses power before it appends the new entries.
 pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::start(world, Plan::default());
-    let mut old = first_leader(world).await?;
+    let mut old_leader = first_leader(world).await?;
     // Clients still reach a leader that is cut off. It appends entries alone, which must be truncated later.
     // Sometimes no client reaches it in time; then the scenario cuts off the next leader.
-    while !crashes_at_truncation(world, old).await? {
-        old = first_leader(world).await?;
+    while !crashes_at_truncation(world, old_leader).await? {
+        old_leader = first_leader(world).await?;
     }
-    world.apply_fault(Fault::PowerLoss(old, 0));
+    world.apply_fault(Fault::PowerLoss(old_leader, 0));
     world.run(Duration::from_secs(1)).await?;
-    world.start(old);
-    let is_running = |world: &World| world.seat(old).raft();
+    world.start(old_leader);
+    let is_running = |world: &World| world.seat(old_leader).raft();
     world.until("the node runs again, because a truncation is no rollback", SETTLE_TIMEOUT, is_running).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
@@ -144,8 +145,7 @@ pub(super) async fn rolled_back(world: &mut World) -> Result<Counts, Failure> {
     world.run(Duration::from_secs(6)).await?;
     world.replace_disk(victim, earlier);
     expect_rollback_refusal(world, victim).await?;
-    // The rolled-back node must not help: without it, a new leader needs the other two nodes, and one of them
-    // is down.
+    // Kill the leader. The one healthy node that remains could win an election only with the rolled-back node's vote.
     world.apply_fault(Fault::Kill(leader));
     world.run(Duration::from_secs(5)).await?;
     expect(world.leader().is_none(), || "a rolled-back node helped to elect a leader".into())?;
@@ -166,6 +166,7 @@ pub(super) async fn wiped(world: &mut World) -> Result<Counts, Failure> {
     Ok(load.counts())
 }
 
+/// Starts the node, and checks that it exits because it has noticed the loss of data on its disk.
 async fn expect_rollback_refusal(world: &mut World, victim: u64) -> Result<(), Failure> {
     world.start(victim);
     let ended = |world: &World| world.seat(victim).exit();
@@ -201,15 +202,16 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Counts, Failure> {
 
 /// Appends many entries that change nothing, with a checkpoint near the end.
 pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
-    let nothing = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
-    let nothing = nothing.to_canonical();
+    // No transaction has this id, so the abort has no effect.
+    let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
+    let no_op = no_op.to_canonical();
     for at in 0..ENTRIES_AWAY {
         let (_, raft) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
-        let last = at + 20 == ENTRIES_AWAY;
-        let command = if last { RawCommand::Checkpoint.to_canonical() } else { nothing.clone() };
+        let is_checkpoint = at + 20 == ENTRIES_AWAY;
+        let command = if is_checkpoint { RawCommand::Checkpoint.to_canonical() } else { no_op.clone() };
         let deadline = Duration::from_secs(5);
         let committed = raft.propose(Class::Safety, command, deadline).await;
-        if last {
+        if is_checkpoint {
             let reply = committed.map(|it| it.outcome.reply);
             let done = matches!(reply, Ok(Ok(Accepted::Checkpointed)));
             expect(done, || format!("no checkpoint: {reply:?}"))?;

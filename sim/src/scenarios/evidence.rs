@@ -1,4 +1,7 @@
-//! An agent earns a tier and loses it, and a release reaches stable. Meanwhile one leader after another is killed.
+//! The scenario `evidence`: an agent earns the tier A3 and loses it, and then a release reaches the channel stable.
+//!
+//! These are the three parts of a *story*, whose steps are in `workload/evidence.rs`. This file kills one leader after
+//! another while each part runs.
 
 use std::time::Duration;
 
@@ -12,7 +15,7 @@ use crate::workload::Counts;
 use crate::workload::evidence::{Story, Surprise};
 use crate::world::{Failure, World};
 
-/// Most leaders that one part of the story may take.
+/// The scenario fails if one part of the story is still unfinished after this many leaders were killed.
 const LEADERS_MAX: u64 = 60;
 /// The longest time for which a node leads, in milliseconds.
 const TERM_MS_MAX: u64 = 2_000;
@@ -21,16 +24,19 @@ pub(super) async fn evidence(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     across_leaders(world, "the agent earns A3", Story::new(&load, "earn").earn()).await?;
     across_leaders(world, "the agent loses A3", Story::new(&load, "lose").lose()).await?;
+    // Effectors publish a release, so restart the gate's party with effectors in place of the git hooks.
     parties.kill(GATE);
     world.stage.history().gate.has_effectors = true;
     parties.start(GATE);
     across_leaders(world, "the release is in stable", Story::new(&load, "release").release()).await?;
     settle(world, &load, &[]).await?;
-    // Two runners have reported the same error, again and again.
+    // Two runners have reported the agent's error to the sentinel again and again. That must cause exactly one stop.
     wait_for_complete_stops(world, 1).await?;
     final_counts(&parties, &load)
 }
 
+/// Runs one part of the story, and kills each leader after a random time until the part has ended. `what` describes the
+/// state that the part must reach.
 async fn across_leaders(
     world: &mut World,
     what: &str,
@@ -40,6 +46,7 @@ async fn across_leaders(
     for _ in 0..LEADERS_MAX {
         let term = Duration::from_millis(rng.between(200, TERM_MS_MAX));
         match world.until(what, term, |_| ended()).await {
+            // The part is still running, and this leader's time is up.
             Err(Failure::Stuck { .. }) => {}
             other => {
                 return other?.map_err(|it| Failure::Unexpected(format!("before {what}: {it}")));

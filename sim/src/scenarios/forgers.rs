@@ -18,7 +18,7 @@ use crate::party_faults::{Party, PartyFault};
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// A leader sends a follower forged snapshots. Each is wrong in one thing, and one of them leaves out a stop.
+/// A leader sends a follower forged snapshots. Each snapshot has one defect, for example that it leaves out a stop.
 /// The follower must reject them all.
 pub(super) async fn forge_snapshots(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
@@ -45,8 +45,8 @@ pub(super) async fn forge_memberships(world: &mut World) -> Result<Counts, Failu
     let to = coordinator.world.next_node(leader);
     let unknown_node = 1 + coordinator.world.nodes().end();
     for voters in [vec![leader], vec![leader, to], vec![leader, to, unknown_node]] {
-        // Wait until all nodes have the applied entries. No other entry comes while the forged one is on its
-        // way.
+        // Give all nodes time to receive the entries that the leader has applied, because the forged entry follows
+        // directly after them. The workload is idle, so no real entry competes with the forged entry.
         coordinator.world.run(Duration::from_millis(500)).await?;
         let (raft, stage) = (coordinator.raft.clone(), coordinator.world.stage.clone());
         let voters = BTreeSet::from_iter(voters);
@@ -58,8 +58,10 @@ pub(super) async fn forge_memberships(world: &mut World) -> Result<Counts, Failu
     Ok(load.counts())
 }
 
-/// Checks that the follower rejects the forged data. A follower that accepted it would reach another state
-/// with the next entries.
+/// Runs `sent`, which sends forged data to a follower, and checks that the follower rejects the data.
+///
+/// Before that check it freezes two landings. If the follower has accepted the data, these entries lead it to a state
+/// that differs from that of the other nodes.
 async fn expect_rejection(
     coordinator: &mut HostileCoordinator<'_>,
     sent: impl Future<Output = Option<bool>> + Send + 'static,
@@ -67,20 +69,23 @@ async fn expect_rejection(
 ) -> Result<(), Failure> {
     let sent = run_outside(coordinator.world, sent);
     let answered = coordinator.world.until("an answer", DEADLINE, |_| sent());
-    let is_taken = answered.await?;
+    let is_accepted = answered.await?;
     for agent in [1, 3] {
         coordinator.freeze_landing(agent).await?;
     }
     coordinator.world.run(Duration::from_millis(500)).await?;
-    expect(is_taken == Some(false), || format!("the follower did not reject {what}"))
+    expect(is_accepted == Some(false), || format!("the follower did not reject {what}"))
 }
 
 /// The witness that gets the second history.
 const DECEIVED_WITNESS: Party = "vd";
 
-/// The leader shows a second history to a witness that was cut off, and a receipt from it to a client. First
-/// only the leader has signed this history. Then a majority has, because the leader uses another node's keys.
-/// Witness and client must reject both, and the second time the witness has everything stopped.
+/// The leader forges a second history of the journal. It shows this history to a witness that was cut off, and shows a
+/// client a receipt for the forged leaf.
+///
+/// In the first round only the leader has signed the history. In the second round a majority has signed, because the
+/// leader also uses another node's keys. Witness and client must reject both forgeries. After the second forgery, the
+/// witness must also cause a stop of everything.
 pub(super) async fn forge_histories(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     land(world, &parties, &load, FREE_AGENT, "first").await?;
@@ -93,12 +98,13 @@ pub(super) async fn forge_histories(world: &mut World) -> Result<Counts, Failure
         let fork = Fork::of(stage, &raft, &signers);
         let fork = fork.ok_or_else(|| Failure::Unexpected("the leader has no signed head yet".into()))?;
         let receipt = fork.receipt();
-        let holds = receipt.is_none_or(|it| receipt::verify(&it, &stage.organism.policy()).is_ok());
+        // A missing receipt also fails the scenario, because then nothing was tested.
+        let is_valid = receipt.is_none_or(|it| receipt::verify(&it, &stage.organism.policy()).is_ok());
         let shown = run_outside(world, fork.show(stage.clone(), node, DECEIVED_WITNESS));
         let is_cosigned = world.until("an answer", STEP_TIMEOUT, |_| shown()).await?;
         world.check_invariants()?;
-        expect(!holds && is_cosigned == Some(false), || {
-            format!("a second history signed by {signers:?} was accepted: receipt {holds}, witness {is_cosigned:?}")
+        expect(!is_valid && is_cosigned == Some(false), || {
+            format!("a second history signed by {signers:?} was accepted: receipt {is_valid}, witness {is_cosigned:?}")
         })?;
     }
     everything_is_stopped(world).await?;

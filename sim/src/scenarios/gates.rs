@@ -1,5 +1,7 @@
-//! Scenarios about the gate: it is killed between its claim and the move of the ref, it hears of a stop from
-//! one side only, and it undoes a landing.
+//! The scenario `gate_under_stops`, and helpers with which other scenarios wait for the git gate.
+//!
+//! The gate is killed between its claim and the move of the ref. Then it must obey a stop that only the actuator knows,
+//! and no node. At last it undoes a landing.
 
 use std::time::Duration;
 
@@ -21,7 +23,7 @@ use crate::party_faults::PartyFault;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// Longer than any answer stays valid for the move of a ref.
+/// After this time, every earlier answer that allowed the gate to move a ref has expired.
 const STATUS_EXPIRY: Duration = Duration::from_secs(5);
 /// How long a restarted gate gets to push the waiting landings.
 const PUSH_PERIOD: Duration = Duration::from_secs(8);
@@ -32,8 +34,8 @@ const CLAIMING_AGENT: u64 = 2;
 /// The agent whose landing only the actuator holds.
 const HELD_AGENT: u64 = 3;
 
-/// Several landings at once, a gate that is killed after a claim, a RED that no node knows, and a RED that
-/// undoes a landing.
+/// Runs the scenario: several landings at once, a gate that is killed after a claim, a RED that no node knows, and a
+/// RED that undoes a landing. Each of the last three steps adds one stop.
 pub(super) async fn under_stops(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     let landed_first = land_at_the_same_time(world, &load).await?;
@@ -61,7 +63,8 @@ async fn land_at_the_same_time(world: &mut World, load: &Workload) -> Result<Int
     Ok(first)
 }
 
-/// A RED stops an intent that has landed, and the gate undoes the landing. Then `stops` stops are complete.
+/// Raises a RED on an intent that has landed, and waits until the gate has undone the landing. `stops` is the total
+/// number of stops in the run so far, including this stop. All of them must complete.
 pub(super) async fn undo_landing(world: &mut World, intent: IntentDigest, stops: usize) -> Result<(), Failure> {
     raise(world, RedScope::Intent(intent), "red that undoes").await?;
     let is_rollback = |world: &World| {
@@ -105,8 +108,11 @@ async fn hold_by_actuator_alone(world: &mut World, parties: &Parties, load: &Wor
     let scope = RedScope::Subject(subject(HELD_AGENT));
     raise(world, scope, "red that no node hears").await?;
     world.run(STATUS_EXPIRY).await?;
-    let latched = |fact: &Fact| matches!(fact, Fact::Latched { number, .. } if number.0 > 1);
-    expect(!has_fact(&world.stage, latched), || "a node knows the RED that only the actuator should know".to_owned())?;
+    // Latch 1 belongs to the earlier RED, which followed the claim.
+    let is_new_latch = |fact: &Fact| matches!(fact, Fact::Latched { number, .. } if number.0 > 1);
+    expect(!has_fact(&world.stage, is_new_latch), || {
+        "a node knows the RED that only the actuator should know".to_owned()
+    })?;
     parties.start(GATE);
     world.run(PUSH_PERIOD).await?;
     parties.apply_fault(PartyFault::Heal);
@@ -129,6 +135,6 @@ pub(super) async fn wait_until_landed(world: &mut World, intent: IntentDigest) -
 pub(super) async fn wait_until_gate_is_idle(world: &mut World) -> Result<(), Failure> {
     let since_us = world.stage.now_us();
     let refs = world.stage.refs.clone();
-    let met = |_: &World| refs.are_settled_since(since_us).then_some(());
-    world.until("the gate has nothing left to do", STEP_TIMEOUT, met).await
+    let is_idle = |_: &World| refs.are_settled_since(since_us).then_some(());
+    world.until("the gate has nothing left to do", STEP_TIMEOUT, is_idle).await
 }

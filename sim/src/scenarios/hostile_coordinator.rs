@@ -2,14 +2,16 @@
 //! proposes commands that the journal must refuse.
 //!
 //! It runs inside the leader, where no role check applies. It has the keys of verifiers, sentinel, actuator and
-//! gate, as if they signed whatever it shows them.
+//! gate, as if they signed whatever it shows them. The scenario `hostile_coordinator` attacks these areas in order:
 //!
 //! ```text
 //!   callers ▸ clocks ▸ decisions ▸ transactions ▸ expired steps ▸ stops ▸ the sentinel's chain
 //! ```
 //!
-//! Honest steps lead to each forbidden step. After each command the invariants are checked before its answer.
-//! If the journal lacks a check, an invariant therefore reports the effect, not only the wrong answer.
+//! Honest steps lead to each forbidden step. After each command, the scenario first checks the invariants, and only
+//! then the journal's answer. So if the journal wrongly accepts a command, the failure names the violated invariant.
+//!
+//! The last two areas are in `hostile_stops.rs`. Other scenarios also use the coordinator to propose commands.
 
 use std::time::Duration;
 
@@ -95,8 +97,8 @@ impl<'a> HostileCoordinator<'a> {
         command: &RawCommand,
     ) -> Result<Result<Accepted, Refusal>, Failure> {
         let command = command.to_canonical();
-        // The class is that of the product's own coordinator: a tick comes before commands that depend on
-        // time.
+        // Choose the queue as the product's own coordinator does, so that the leader writes a tick before a command
+        // that depends on the time.
         let class = CommandKind::peek(&command).map_or(Class::Client, queue_class);
         let committed = self.raft.propose(class, command, DEADLINE).await;
         let committed = committed.map_err(|error| Failure::Unexpected(format!("{what}: {error}")))?;
@@ -122,7 +124,7 @@ impl<'a> HostileCoordinator<'a> {
         }
     }
 
-    /// Builds a record or a command from the leader's state.
+    /// Builds a record or a command from the leader's state. The scenario fails if `build` returns `None`.
     pub(super) fn build_from_state<T>(
         &self,
         build: impl FnOnce(&Organism, &Authority) -> Option<T>,
@@ -192,6 +194,7 @@ pub(super) fn authorize(decision: Authorization) -> RawCommand {
     RawCommand::Authorize(Box::new(decision))
 }
 
+/// The failure for a command that the journal has accepted with an answer of the wrong kind.
 pub(super) fn unexpected(accepted: &Accepted) -> Failure {
     Failure::Unexpected(format!("unexpected answer: {accepted:?}"))
 }
@@ -220,7 +223,7 @@ impl HostileCoordinator<'_> {
         self.world.check_invariants()
     }
 
-    /// The clock readings of the last tick must not make another tick.
+    /// Proposes a tick that reuses the clock readings of the previous tick. The journal must refuse it.
     async fn repeat_clock_readings(&mut self) -> Result<(), Failure> {
         let tick = self.build_from_state(|organism, state| Some(organism.stale_tick(state)))?;
         self.expect_refused("a tick with the clock readings of the previous tick", tick).await

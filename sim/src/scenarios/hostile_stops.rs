@@ -2,10 +2,11 @@
 //!
 //! A RED is the sentinel's signed order to stop a scope. The journal latches it: the scope stays frozen until
 //! people reset it. The actuator then carries out the stop, which also ends the autonomy epoch and with it
-//! every earlier permission. The sentinel numbers its REDs and chains them by hash, so that a missing RED
-//! shows.
+//! every earlier permission. The sentinel numbers its REDs and chains them by hash, so that the journal
+//! notices a missing RED.
 //!
-//! The coordinator uses a permission from before a stop, stops one latch twice, and leaves a gap in the chain.
+//! The coordinator uses a permission from before a stop, tries to carry out the stop of one latch twice, and leaves a
+//! gap in the chain.
 
 use std::time::Duration;
 
@@ -25,7 +26,8 @@ use crate::workload::Workload;
 use crate::world::Failure;
 
 impl HostileCoordinator<'_> {
-    /// Two complete stops, then a chain with a gap, and an unreadable RED.
+    /// Commits while a follower holds a RED, and carries out two complete stops. Then it sends a chain of REDs with a
+    /// gap, and an unreadable RED.
     pub(super) async fn try_stops(&mut self, load: &Workload) -> Result<(), Failure> {
         let mut outbox = self.world.stage.organism.outbox();
         self.commit_while_one_node_has_a_red(&mut outbox, load).await?;
@@ -50,8 +52,8 @@ impl HostileCoordinator<'_> {
         self.expect_accepted("an unreadable RED", unreadable).await.map(|_| ())
     }
 
-    /// Commits a transaction while one follower has a RED that is not latched. That follower must not cosign
-    /// the marker, which an invariant checks.
+    /// Commits a transaction while one follower has a RED that is not latched. An invariant checks that this follower
+    /// does not cosign the marker.
     async fn commit_while_one_node_has_a_red(&mut self, outbox: &mut Outbox, load: &Workload) -> Result<(), Failure> {
         let decision = self.freeze_and_decide(AGENT).await?;
         let transaction = self.prepare_transaction(decision).await?;

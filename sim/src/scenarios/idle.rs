@@ -1,7 +1,10 @@
-//! An idle organism writes almost nothing, but misses no deadline.
+//! The scenario `idle`: an idle organism writes almost nothing, but misses no deadline.
 //!
-//! Each step is an idle minute of all parties, so `--steps 60` simulates the whole hour. An hour without test pulses
-//! follows. To save processor time, the clocks jump over most of that one.
+//! In the first phase all parties run, and the sentinel sends its test pulses. Each pulse *proves the stop path* for a
+//! limited time. `--steps` sets the length of this phase in minutes, so `--steps 60` simulates a whole hour.
+//!
+//! The second phase is an hour without parties, and so without pulses. To save processor time, the clocks jump over
+//! most of that hour. At the end, a leader misses a deadline and must be deposed.
 
 use std::time::Duration;
 
@@ -23,12 +26,13 @@ use crate::trace::Who;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// Longer than the proof of the stop path lasts.
+/// The size of one jump of the clocks. The proof of the stop path expires within one jump.
 const JUMP_MS: u32 = 10 * 60 * 1_000;
+/// Number of jumps in the hour without pulses.
 const JUMPS: u32 = 6;
-/// Enough for the leader's own tick, but not for a request of its peers.
+/// Long enough for the leader to write a tick by itself, but too short for its peers to request a tick.
 const TICKED_WITHIN: Duration = Duration::from_secs(12);
-/// Enough for the peers to request a tick, and to depose a leader that writes none.
+/// Long enough for the peers to request a tick, and to depose a leader that does not write it.
 const DEPOSED_WITHIN: Duration = Duration::from_secs(30);
 
 pub(super) async fn after_a_landing(world: &mut World, options: &Options) -> Result<Counts, Failure> {
@@ -59,21 +63,23 @@ async fn land_and_finish(
     wait_until_gate_is_idle(world).await
 }
 
-/// One tick follows the landing. Each minute adds a test pulse with its tick.
+/// Idles for `minutes`, and checks how much the journal grows. It may gain one tick after the landing, and about once a
+/// minute a test pulse with its tick.
 async fn with_pulses(world: &mut World, minutes: u64) -> Result<(), Failure> {
     let since_landing = |world: &World| {
         Vec::from_iter(events(world).into_iter().rev().take_while(|it| !matches!(it, Event::EffectReported(..))))
     };
     world.until("a tick follows the landing", TICKED_WITHIN, |it| since_landing(it).pop()).await?;
     world.run(Duration::from_secs(60 * minutes)).await?;
-    let idle = since_landing(world);
-    let pulses = idle.iter().filter(|it| matches!(it, Event::StopPathProven(..))).count();
-    let report = format!("{minutes} idle minutes add {} leaves, with {pulses} test pulses", idle.len());
+    let idle_events = since_landing(world);
+    let pulses = idle_events.iter().filter(|it| matches!(it, Event::StopPathProven(..))).count();
+    let report = format!("{minutes} idle minutes add {} leaves, with {pulses} test pulses", idle_events.len());
     world.stage.note(Who::World, &report);
-    expect(minutes.abs_diff(pulses as u64) <= 1 && idle.len() <= 2 * pulses + 1, || report)
+    expect(minutes.abs_diff(pulses as u64) <= 1 && idle_events.len() <= 2 * pulses + 1, || report)
 }
 
-/// The only deadline of the hour is the end of the stop path's proof.
+/// Kills all parties, and jumps through an hour. The journal must gain exactly one tick, because only one deadline
+/// passes in that hour: the proof of the stop path expires.
 async fn without_pulses(world: &mut World, parties: &Parties) -> Result<(), Failure> {
     all_parties().into_iter().for_each(|it| parties.kill(it));
     world.run(Duration::from_secs(1)).await?;
@@ -87,7 +93,7 @@ async fn without_pulses(world: &mut World, parties: &Parties) -> Result<(), Fail
     Ok(())
 }
 
-/// A restarted node gets a new tick with which it can compare its clock.
+/// Restarts a follower. The leader must then write a new tick, so that the follower can compare its clock with it.
 async fn restart_follower(world: &mut World) -> Result<(), Failure> {
     let leader = first_leader(world).await?;
     let follower = world.next_node(leader);
@@ -96,32 +102,35 @@ async fn restart_follower(world: &mut World) -> Result<(), Failure> {
     wait_for_true_time(world, JUMPS).await
 }
 
-/// A leader that writes no tick stays until a deadline passes.
+/// Makes the leader refuse to write ticks. It must stay leader while no tick is due, and must be deposed once a jump of
+/// the clocks passes a deadline.
 async fn miss_a_deadline(world: &mut World, parties: &Parties) -> Result<(), Failure> {
     all_parties().into_iter().for_each(|it| parties.kill(it));
     make_hostile_node_lead(world).await?;
     world.run(DEPOSED_WITHIN).await?;
     let _hostile = Hostile::KeepsTime.plant();
-    let leads = |world: &World| world.leader().is_some_and(|(node, _)| node == HOSTILE);
+    let hostile_node_leads = |world: &World| world.leader().is_some_and(|(node, _)| node == HOSTILE);
     world.run(DEPOSED_WITHIN).await?;
-    expect(leads(world), || "the leader was deposed although no tick was due".into())?;
+    expect(hostile_node_leads(world), || "the leader was deposed although no tick was due".into())?;
     set_clocks(world, parties, JUMPS + 1);
     wait_for_true_time(world, JUMPS + 1).await?;
-    expect(!leads(world), || "the hostile node still leads".into())
+    expect(!hostile_node_leads(world), || "the hostile node still leads".into())
 }
 
+/// Waits until state time has reached the time that the clocks show after this many jumps.
 async fn wait_for_true_time(world: &mut World, jumps: u32) -> Result<(), Failure> {
     let now = now_unix_ms() + u64::from(jumps * JUMP_MS);
     world.until("state time catches up", DEPOSED_WITHIN, |it| (state_time(it) >= now).then_some(())).await
 }
 
+/// Sets the clocks of all nodes and parties ahead by this many jumps in total.
 fn set_clocks(world: &mut World, parties: &Parties, jumps: u32) {
     let ahead_ms = i64::from(jumps * JUMP_MS);
     world.nodes().for_each(|it| world.apply_fault(Fault::Clock(it, ahead_ms, 100)));
     all_parties().into_iter().for_each(|it| parties.apply_fault(PartyFault::Clock(it, ahead_ms, 100)));
 }
 
-/// The longest journal of any node.
+/// Returns the events of the longest journal that a running node has.
 fn events(world: &World) -> Vec<Event> {
     let journals = world.seats().filter_map(|it| all_leaves(&it.raft()?).ok());
     journals.max_by_key(Vec::len).iter().flatten().filter_map(|it| Event::from_canonical(it).ok()).collect()

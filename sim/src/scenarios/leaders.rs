@@ -36,8 +36,8 @@ pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Count
     Ok(load.counts())
 }
 
-/// The two remaining nodes campaign at the same time, again and again. On the slow network their vote
-/// requests cross.
+/// The leader is killed again and again, on a slow network. The two remaining nodes campaign at the same time, and
+/// their vote requests cross.
 pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<Counts, Failure> {
     let load = Workload::start(world, Plan { pause_ms: 1_500, ..Plan::default() });
     let mut leader = first_leader(world).await?;
@@ -67,36 +67,36 @@ pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure>
     world.apply_fault(Fault::Heal);
     // Ten election timeouts.
     let span = Duration::from_secs(10);
-    let more = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
-    world.until("the whole cluster serves again", span, more).await?;
+    let serves_again = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
+    world.until("the whole cluster serves again", span, serves_again).await?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
 }
 
 /// A client asks a leader that is cut off whether anything is latched, while the next leader latches a RED.
-/// Before that, a client repeats a command.
+/// The deposed leader must not answer *free* any more. Before that, a client repeats a command.
 pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Result<Counts, Failure> {
     let load = Workload::start(world, Plan { reds: 0, ..Plan::default() });
-    let old = first_leader(world).await?;
+    let old_leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
     repeat_a_freeze(world, &load).await?;
-    let free = Arc::new(AtomicU64::new(0));
+    let free_answers = Arc::new(AtomicU64::new(0));
     let unanswered = Arc::new(AtomicU64::new(0));
-    world.spawn(keep_asking(load.clone(), old, Arc::clone(&free), Arc::clone(&unanswered)));
+    world.spawn(keep_asking(load.clone(), old_leader, Arc::clone(&free_answers), Arc::clone(&unanswered)));
     world.run(Duration::from_secs(1)).await?;
-    expect(free.load(Ordering::Relaxed) > 0, || "the leader does not answer free".into())?;
-    world.apply_fault(Fault::Isolate(old));
-    let new = another_leader(world, old).await?;
+    expect(free_answers.load(Ordering::Relaxed) > 0, || "the leader does not answer free".into())?;
+    world.apply_fault(Fault::Isolate(old_leader));
+    let new_leader = another_leader(world, old_leader).await?;
     let (client, mut rng) = (load.clone(), world.seed.rng("scenario"));
     let mut outbox = world.stage.organism.outbox();
     world.spawn(async move {
-        sign_and_deliver_red(&client, &mut outbox, RedScope::Everything, Some(new), &mut rng).await;
+        sign_and_deliver_red(&client, &mut outbox, RedScope::Everything, Some(new_leader), &mut rng).await;
     });
     let latched = |_: &World| (load.counts().of("latched") > 0).then_some(());
     world.until("the RED is latched", Duration::from_secs(10), latched).await?;
     unanswered.store(0, Ordering::Relaxed);
     if options.plant == Some(Plant::StatusWithoutReadPoint) {
-        record_status_without_read_point(world, old);
+        record_status_without_read_point(world, old_leader);
     }
     world.run(Duration::from_secs(8)).await?;
     expect(unanswered.load(Ordering::Relaxed) > 0, || "no client asked the deposed leader".into())?;
@@ -118,14 +118,14 @@ async fn repeat_a_freeze(world: &mut World, load: &Workload) -> Result<(), Failu
     world.until("a freeze is repeated", Duration::from_secs(10), repeated).await
 }
 
-/// Asks one node about everything until the world ends. Counts its *free* answers, and questions without an
-/// answer.
-async fn keep_asking(load: Workload, node: u64, free: Arc<AtomicU64>, unanswered: Arc<AtomicU64>) {
+/// Asks one node again and again, until the world ends, whether anything is stopped. Counts the node's *free* answers,
+/// and the questions that get no answer.
+async fn keep_asking(load: Workload, node: u64, free_answers: Arc<AtomicU64>, unanswered: Arc<AtomicU64>) {
     let nodes = load.nodes(Role::Client, "agent-1", None);
     let mut rng = load.rng("asker");
     loop {
         match load.ask_status(&nodes, Some(node), None, rng.digest()).await {
-            Some((_, ScopeState::Free)) => free.fetch_add(1, Ordering::Relaxed),
+            Some((_, ScopeState::Free)) => free_answers.fetch_add(1, Ordering::Relaxed),
             Some(_) => 0,
             None => unanswered.fetch_add(1, Ordering::Relaxed),
         };
@@ -133,7 +133,8 @@ async fn keep_asking(load: Workload, node: u64, free: Arc<AtomicU64>, unanswered
     }
 }
 
-/// The planted fault: records what a node would answer without a read point.
+/// Imitates a bug that an invariant must find. It records the status that a node would give from its local state, if it
+/// did not first confirm with a majority that this state is current (a *read point*).
 fn record_status_without_read_point(world: &World, node: u64) {
     let Some(raft) = world.seat(node).raft() else {
         return;

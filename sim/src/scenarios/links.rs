@@ -1,5 +1,5 @@
-//! Scenarios about single links that are narrow or broken. No such link may stop decisions, or depose a leader that
-//! can do its work.
+//! Scenarios about single network links that are broken or *narrow*, which means that they have little bandwidth. No
+//! such link may prevent decisions, or depose a leader that can do its work.
 
 use std::time::Duration;
 
@@ -25,7 +25,8 @@ use crate::world::{Failure, World};
 /// More latches than the actuator reads in one batch.
 const WAITING_REDS: usize = 70;
 
-/// A follower returns behind a narrow link. It needs a snapshot and large entries, and then the majority needs it.
+/// A follower restarts behind a narrow link, and must catch up on a snapshot and large entries. Then the other follower
+/// is killed, so that the leader can commit only over the narrow link.
 pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
     let leader = first_leader(world).await?;
@@ -40,9 +41,9 @@ pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
     world.apply_fault(Fault::Narrow(slow));
     world.start(slow);
     let has_caught_up = |world: &World| {
-        let (own, (_, leader)) = (world.seat(slow).raft()?.metrics(), world.leader()?);
-        let has_all = own.applied_position.entry == leader.applied_position().entry;
-        (has_all && own.snapshot_index.is_some() && own.leaves_missing == 0).then_some(())
+        let (follower_metrics, (_, leader)) = (world.seat(slow).raft()?.metrics(), world.leader()?);
+        let has_all = follower_metrics.applied_position.entry == leader.applied_position().entry;
+        (has_all && follower_metrics.snapshot_index.is_some() && follower_metrics.leaves_missing == 0).then_some(())
     };
     let what = "the follower behind the narrow link has caught up";
     world.until(what, SETTLE_TIMEOUT, has_caught_up).await?;
@@ -62,7 +63,10 @@ async fn commit_large_entry(world: &mut World) -> Result<(), Failure> {
     expect(error.is_none(), || format!("a large entry is not committed: {error:?}"))
 }
 
-/// The leader alone cannot reach the sentinel, then two verifiers. At last no node reaches the sentinel.
+/// Cuts the leader off from the sentinel, and later from two verifiers, while the other nodes still reach them. Each
+/// time a landing must commit after at most one election.
+///
+/// At the end no node reaches the sentinel. Another leader would not help then, so there must be no election.
 pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
@@ -70,9 +74,9 @@ pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Fa
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
     let outages: [(&[Party], _); 2] =
         [(&[SENTINEL], "without the sentinel"), (&[VERIFIERS[2].0, VERIFIERS[3].0], "without two verifiers")];
-    for (lost, purpose) in outages {
+    for (unreachable_parties, purpose) in outages {
         let (leader, term) = (first_leader(world).await?, highest_term(world));
-        for party in lost {
+        for party in unreachable_parties {
             parties.apply_fault(PartyFault::CutFromNode(party, leader));
         }
         land(world, &parties, &load, FREE_AGENT, purpose).await?;
@@ -90,7 +94,8 @@ pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Fa
     final_counts(&parties, &load)
 }
 
-/// The actuator returns to many latches. Over slow links, one pass over their leaves takes several seconds.
+/// Many REDs are raised while the actuator is down. It restarts behind slow links, so one pass over the leaves of their
+/// latches takes several seconds. It must still complete every stop.
 pub(super) async fn actuator_lags(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
@@ -111,7 +116,8 @@ pub(super) async fn actuator_lags(world: &mut World) -> Result<Counts, Failure> 
     final_counts(&parties, &load)
 }
 
-/// A follower with the whole log is cut off and returns: from all nodes, then from the leader alone.
+/// A follower that has the whole log is cut off for three seconds, first from all nodes and then only from the leader.
+/// Its return must cause no election.
 pub(super) async fn follower_returns(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
     let leader = first_leader(world).await?;

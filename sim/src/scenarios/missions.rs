@@ -1,5 +1,5 @@
-//! Scenarios about missions: agents take them to their end beside the other work, while leaders are killed, nodes
-//! lose power, the network splits, and a RED stops one mission.
+//! Scenarios about missions. Agents complete missions while the usual workload also runs. Meanwhile leaders are killed,
+//! nodes lose power, the network splits, and a RED stops one mission.
 
 use std::time::Duration;
 
@@ -80,7 +80,8 @@ pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<
     Ok(load.counts())
 }
 
-/// A RED stops a mission whose remaining steps need no landing. Its leader is killed meanwhile.
+/// Stops a mission whose remaining steps need no landing, and then kills the leader. The mission must not complete
+/// while it is stopped.
 async fn stop_a_mission(world: &mut World, load: &Workload) -> Result<(), Failure> {
     let without_landings = |world: &World| {
         let (_, raft) = world.leader()?;
@@ -108,7 +109,8 @@ async fn stop_a_mission(world: &mut World, load: &Workload) -> Result<(), Failur
 fn mission_without_landings(state: &Authority) -> Option<MissionId> {
     let number = state.mission_in_slot()?;
     let mission = state.mission(number)?;
-    // The last branch before the one that blocks nothing is a landing.
+    // Branch number `BRANCHES - 1` is the mission's last branch that needs a landing. While that branch is open, the
+    // path has three positions: the step, the first branch, and that branch.
     let has_landed = mission.last_branch >= BRANCHES - 1 && mission.path.len() <= 2;
     has_landed.then(|| number.id())
 }

@@ -1,4 +1,10 @@
-//! All scenarios. Each has a name and asserts something beside the invariants.
+//! All scenarios. A scenario is a function that starts processes in a simulated world, injects faults, and waits for
+//! the expected results. `--scenario NAME` selects it. The world checks the invariants all the time, and each scenario
+//! adds assertions of its own. A scenario that passes returns the `Counts` of what has happened.
+//!
+//! The scenarios share some words. A *party* is a process beside the nodes: a verifier, the sentinel, the actuator or
+//! the git gate. `load` is the workload, which plays the clients. *People* are simulated operators and persons who
+//! propose and approve changes. `world.stage.history()` is what the run has observed, and not the journal's history.
 //!
 //! | name | what happens |
 //! |---|---|
@@ -14,9 +20,9 @@
 //! | `snapshot_install` | a node was down for so long that the log entries it needs are purged |
 //! | `partition_heal` | one node is alone for a minute and reconnects |
 //! | `follower_returns` | a follower is cut off for three seconds: the leader stays |
-//! | `narrow_link` | a follower catches up behind 5 Mbit/s, and then the majority needs it |
-//! | `actuator_lags` | the actuator returns to many latches over slow links, and completes their stops |
-//! | `leader_loses_parties` | the leader alone cannot reach the sentinel, or two verifiers: another node takes over |
+//! | `narrow_link` | a follower catches up over a link of 5 Mbit/s, and is then needed for the majority |
+//! | `actuator_lags` | the actuator restarts behind slow links, finds many latches, and completes their stops |
+//! | `leader_loses_parties` | only the leader is cut off from the sentinel or from two verifiers: another node leads |
 //! | `deposed_leader_status` | a client asks a leader that is cut off whether anything is latched |
 //! | `clock_step` | one clock is wrong by an hour, then by two minutes in the other direction |
 //! | `organism` | verifiers, sentinel and actuator decide and stop; some of them are killed |
@@ -30,7 +36,7 @@
 //! | `quarantine` | a flipped byte and an old disk lead to quarantine and a rejoin, while landings go on |
 //! | `roster_change_in_partition` | a leader that is cut off is asked to remove a node, while the others add one |
 //! | `leader_is_replaced` | the leader is removed before a promoted node has caught up: another one leads |
-//! | `node_is_replaced` | people admit an agent, and a node in the place of a dead one; forged changes come between |
+//! | `node_is_replaced` | people admit an agent, and a node that replaces a dead node; forged changes are refused |
 //! | `roster_random` | five nodes and every fault, while nodes join, leave and rejoin with another disk |
 //! | `leader_keeps_a_red` | the leader latches no RED: it is deposed, and the next leader latches it |
 //! | `red_between_leaders` | a RED is signed while no node leads: the next leader latches it first |
@@ -43,12 +49,12 @@
 //! | `leader_tells_two_histories` | the leader shows a witness and a client a forged history of the journal |
 //! | `life_across_leaders` | leaders are killed while decisions wait, and each new leader tries to decide again |
 //! | `hostile_coordinator` | the leader's coordinator proposes commands that the journal must refuse |
-//! | `gate_under_stops` | the gate is killed after a claim, hears of stops from one side only, and undoes a landing |
+//! | `gate_under_stops` | the gate is killed after a claim, obeys a stop that no node knows, and undoes a landing |
 //! | `late_pushes` | two relays land on a forge whose pushes arrive late, while they are killed and a RED comes |
 //! | `calls` | two effectors race for each guarded call, while they and the leader are killed, and a RED comes |
 //! | `repeated_calls` | two agents ask for the same call while the leader is killed: only one runs, unless they ask for a second run |
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
-//! | `owners` | the same about calls, of which some have an owner, while one person lacks their scope |
+//! | `owners` | persons disagree about calls; some calls have an owner, and one person lacks the calls' scope |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
@@ -58,8 +64,8 @@
 //! | `queue_approvals` | the organism changes while an approved change waits for a dead git gate |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
-//! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |
-//! | `brain` | three brains share the memory for one, while their disk is slow or full and their process loses power |
+//! | `all_workloads` | clients keep trying every kind of work under REDs of every scope, resets and rollbacks |
+//! | `brain` | a service with memory for one brain serves three, while its disk is slow or full and it loses power |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `verifiers_lost` | the root replaces two verifiers while a third sleeps; a new witness gets a forged head; the old ones return |
 //! | `stop_path_lost` | the sentinel is lost with an undelivered RED, and the actuator during a stop; the old ones return |
@@ -68,7 +74,7 @@
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
 //! `organism_faults` and `random` are scripts ([`crate::script`]): you can record, edit and replay them.
-//! Every scenario ends with [`crate::liveness::settle`].
+//! Almost every scenario ends with [`crate::liveness::settle`], which ends all faults and waits until the nodes agree.
 
 mod admissions;
 mod all_workloads;
@@ -131,7 +137,7 @@ pub struct Options {
     pub nodes: Option<u64>,
 }
 
-/// A named story.
+/// A scenario, as `--scenario` selects it.
 pub struct Scenario {
     /// Its name.
     pub name: &'static str,
@@ -175,8 +181,8 @@ const SERVERS_LOST: &str = "servers_lost";
 const ONE_SERVER: &str = "one_server";
 
 impl Scenario {
-    /// The persons who can decide. Most scenarios need decisions and not their discussion, so they have one
-    /// person.
+    /// The persons who can decide. Most scenarios only need an approval, and do not test how several persons reach it,
+    /// so they have one person.
     pub fn persons(&self) -> &'static [&'static str] {
         match self.name {
             PERSONS_DISAGREE | OWNERS | ALL_WORKLOADS => &PERSONS,
@@ -189,8 +195,8 @@ impl Scenario {
         self.name == ONE_SERVER
     }
 
-    /// The feature level at which the organism starts. Most simulated worlds send no test pulses, and below
-    /// [`PROOF_LEVEL`] no command waits for them.
+    /// The feature level at which the organism starts. Most scenarios start below [`PROOF_LEVEL`], because their
+    /// worlds send no test pulses, and below that level no command waits for a pulse.
     pub fn feature_level(&self) -> u64 {
         match self.name {
             PERSONS_DISAGREE => APPROVAL_LEVEL,
@@ -342,27 +348,27 @@ async fn calm(world: &mut World) -> Result<Counts, Failure> {
     world.run(Duration::from_secs(20)).await?;
     settle(world, &load, &[]).await?;
     let counts = load.counts();
-    let mut served = vec!["frozen", "withdrawn", "latched", "receipts"];
+    let mut required_counters = vec!["frozen", "withdrawn", "latched", "receipts"];
     // A stop of everything may come before the first commit, and prevents every later one.
     if !organism::has_fact(&world.stage, parties::stops_everything) {
-        served.extend(["committed", "claimed"]);
+        required_counters.extend(["committed", "claimed"]);
     }
-    for what in served {
+    for what in required_counters {
         expect(counts.of(what) > 0, || format!("nothing was {what} in a run without faults: {counts}"))?;
     }
     Ok(counts)
 }
 
-/// Waits for the first leader of a world.
+/// Waits until any node leads, and returns its number. Scenarios also use this to find the current leader.
 async fn first_leader(world: &mut World) -> Result<u64, Failure> {
     let span = Duration::from_secs(10);
     world.until("a first leader", span, |world| world.leader().map(|(node, _)| node)).await
 }
 
-/// Waits for a leader other than `not`.
-async fn another_leader(world: &mut World, not: u64) -> Result<u64, Failure> {
+/// Waits for a leader other than `previous`, and returns its number.
+async fn another_leader(world: &mut World, previous: u64) -> Result<u64, Failure> {
     let span = Duration::from_secs(10);
-    let other = |world: &World| world.leader().map(|(node, _)| node).filter(|node| *node != not);
+    let other = |world: &World| world.leader().map(|(node, _)| node).filter(|node| *node != previous);
     world.until("another leader", span, other).await
 }
 
@@ -377,6 +383,7 @@ fn highest_term(world: &World) -> u64 {
     rafts.map(|raft| raft.metrics().term).max().unwrap_or(0)
 }
 
+/// Fails the scenario if more than `limit` Raft terms have begun since the term `before`.
 fn expect_new_terms_at_most(world: &World, before: u64, limit: u64) -> Result<(), Failure> {
     let count = highest_term(world) - before;
     expect(count <= limit, || format!("{count} new terms, expected at most {limit}"))

@@ -1,5 +1,8 @@
-//! The scenario `organism`, and what other scenarios with all processes share. Nodes, verifiers, sentinel and
-//! actuator decide and commit intents, lose processes on the way, and complete a stop.
+//! The scenario `organism`, in which all real processes run. They decide and commit intents and complete stops, while
+//! some of them are killed.
+//!
+//! This file also has the helpers that other scenarios use to land, to raise a RED, and to wait for the results. They
+//! look at *facts*: a `Fact` is the simulator's summary of one leaf of the journal.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -42,10 +45,10 @@ const AGENT_STOPPED_WITHOUT_ACTUATOR: u64 = 3;
 
 /// Whether a fact has some property.
 type FactTest = fn(&Fact) -> bool;
-/// Returns a value once the sentinel has accepted an order.
+/// A function to poll. It returns `Some` once the sentinel has accepted an order to stop.
 pub(super) type RedAccepted = Box<dyn Fn() -> Option<()>>;
 
-/// Decisions with four and with three verifiers, a stop, and a stop while the actuator is down.
+/// Runs the scenario: decisions with four and with three verifiers, a stop, and a stop while the actuator is down.
 pub(super) async fn decide_and_stop(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
@@ -75,11 +78,12 @@ async fn advise_persons(world: &mut World, load: &Workload) -> Result<(), Failur
     let what = "all verifiers advise a person";
     let intent = world.until(what, STEP_TIMEOUT, |_| advised()).await?;
     let history = world.stage.history();
-    let has_vote = history.ballots.keys().any(|(_, on)| *on == intent);
+    let has_vote = history.ballots.keys().any(|(_, voted_on)| *voted_on == intent);
     expect(!has_vote, || "a verifier voted on an intent that a person decides".to_owned())
 }
 
-/// Three of four verifiers decide. The fourth restarts, and then another one may go down.
+/// Kills one verifier, and lands with the other three. Then it restarts that verifier and kills another, so that the
+/// next landing needs the vote of the restarted verifier.
 async fn decide_with_three_verifiers(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
     let mut rng = world.seed.rng("who is killed");
     let at = usize::try_from(rng.below(4)).unwrap_or_default();
@@ -90,13 +94,14 @@ async fn decide_with_three_verifiers(world: &mut World, parties: &Parties, load:
     wait_until_ready(world, parties, &[first], STEP_TIMEOUT).await?;
     parties.kill(next);
     let third = land(world, parties, load, STOPPED_AGENT, "third").await?;
-    let voted = world.stage.history().counted.iter().any(|((by, on), _)| by.as_str() == first && *on == third);
+    let voted =
+        world.stage.history().counted.iter().any(|((voter, intent), _)| voter.as_str() == first && *intent == third);
     expect(voted, || format!("{first} restarted and does not vote"))?;
     parties.start(next);
     wait_until_ready(world, parties, &[next], STEP_TIMEOUT).await
 }
 
-/// The counts of a run. It fails if a party exited by itself.
+/// Returns the counts of the run, or a failure if a party has exited by itself.
 pub(super) fn final_counts(parties: &Parties, load: &Workload) -> Result<Counts, Failure> {
     match parties.ended() {
         Some(ended) => Err(Failure::Unexpected(ended)),
@@ -121,8 +126,8 @@ pub(super) async fn wait_until_ready(
     world.until(&what, span, met).await.map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
 }
 
-/// An agent freezes an intent. The organism decides and commits it without further calls. `purpose` selects the
-/// random stream and names the landing in reports.
+/// Has an agent freeze a landing, and waits until the organism has decided and committed it. The ref may not have moved
+/// yet. `purpose` selects the random stream, and names the landing in failure messages.
 pub(super) async fn land(
     world: &mut World,
     parties: &Parties,
@@ -136,7 +141,7 @@ pub(super) async fn land(
     world.until(&what, STEP_TIMEOUT, met).await.map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
 }
 
-/// An agent freezes an intent. It tries until a node accepts one.
+/// Has an agent freeze a landing. The agent tries new intents until a node accepts one, for at most `span`.
 pub(super) async fn freeze(
     world: &mut World,
     load: &Workload,
@@ -161,7 +166,8 @@ pub(super) async fn freeze(
     world.until(&what, span, |_| frozen()).await
 }
 
-/// Runs a task outside the cluster. The returned function gives the result once the task has ended.
+/// Starts a task on the clients' machine, outside the cluster. Returns a function that a scenario can poll with
+/// `World::until`: it gives the task's result once the task has ended.
 pub(super) fn run_outside<T: Copy + Send + 'static, W: Future<Output = T> + Send + 'static>(
     world: &World,
     work: W,
@@ -187,13 +193,13 @@ pub(super) fn is_committed(stage: &Stage, asked: IntentDigest) -> bool {
 
 /// The safety officer orders a stop, and the sentinel accepts it.
 pub(super) async fn raise(world: &mut World, scope: RedScope, purpose: &str) -> Result<(), Failure> {
-    let taken = order(world, scope, purpose);
+    let accepted = order(world, scope, purpose);
     let what = format!("the {purpose} is raised");
-    world.until(&what, STEP_TIMEOUT, |_| taken()).await
+    world.until(&what, STEP_TIMEOUT, |_| accepted()).await
 }
 
-/// Starts a task in which the safety officer repeats an order until the sentinel accepts it. The history then
-/// records the RED. A stop of one intent also undoes its effect.
+/// Starts a task in which the safety officer repeats an order to stop until the sentinel accepts it. The task then
+/// records the RED for the invariants. If the scope is one intent, the order also asks for the rollback of its effect.
 pub(super) fn order(world: &World, scope: RedScope, purpose: &str) -> RedAccepted {
     let stage = world.stage.clone();
     let mut rng = world.seed.rng(purpose);
@@ -220,7 +226,8 @@ fn rollback_plan(world: &World, scope: &RedScope) -> Option<Digest> {
     })
 }
 
-/// Repeats the same order until the sentinel answers. The sentinel answers each repeat with the same RED.
+/// Repeats the same order until the sentinel answers, and returns the digest of the RED. The sentinel answers each
+/// repeat with the same RED.
 async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
     let mut sentinel_client = sentinel_client(stage, Role::Operator, OFFICER);
     loop {
@@ -238,18 +245,18 @@ async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
 
 /// Waits until this many stops are latched, complete and acknowledged by the sentinel.
 pub(super) async fn wait_for_complete_stops(world: &mut World, stops: usize) -> Result<(), Failure> {
-    let count = |world: &World, is: FactTest| {
+    let count = |world: &World, has_stage: FactTest| {
         let history = world.stage.history();
-        history.facts.values().filter(|fact| is(fact)).count()
+        history.facts.values().filter(|fact| has_stage(fact)).count()
     };
     let stages: [(&str, FactTest); 3] = [
         ("latched", |fact| matches!(fact, Fact::Latched { .. })),
         ("terminal", |fact| matches!(fact, Fact::Terminal(_))),
         ("acknowledged", |fact| matches!(fact, Fact::Other("outbox_acknowledged"))),
     ];
-    for (word, is) in stages {
+    for (word, has_stage) in stages {
         let what = format!("{stops} stops are {word}");
-        let met = |world: &World| (count(world, is) == stops).then_some(());
+        let met = |world: &World| (count(world, has_stage) == stops).then_some(());
         world.until(&what, STEP_TIMEOUT, met).await?;
         world.stage.note(Who::World, what);
     }
@@ -282,8 +289,9 @@ pub(super) fn count_decisions(stage: &Stage) -> usize {
     history.facts.values().filter(decided).count()
 }
 
-/// The nodes latch a RED while the actuator is down. The stop completes once the actuator is back. The
-/// sentinel was killed in between and must still learn of the end.
+/// The nodes latch a RED while the actuator is down, and the stop completes once the actuator is back. The sentinel is
+/// killed in between, and must still learn that the stop is complete. `stops` is the total number of stops in the run,
+/// including this stop.
 async fn stop_while_actuator_is_down(world: &mut World, parties: &Parties, stops: usize) -> Result<(), Failure> {
     parties.kill(ACTUATOR);
     let scope = RedScope::Subject(subject(AGENT_STOPPED_WITHOUT_ACTUATOR));

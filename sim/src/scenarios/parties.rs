@@ -1,5 +1,8 @@
-//! Scenarios about parties, the processes beside the nodes: faults of verifiers, sentinel and actuator during
-//! decisions and stops, and old images of their disks.
+//! Scenarios about *parties*, the processes beside the nodes. Verifiers, sentinel and actuator fail during decisions
+//! and stops, or restart with old images of their disks.
+//!
+//! An old image is named by a number of *syncs*: how many writes the disk had synced at that time.
+//! A verifier's boot is *counted* once the journal has recorded the boot's number.
 
 use std::time::Duration;
 
@@ -42,39 +45,39 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     let (parties, load) = begin(world).await?;
     let plan = Plan { pause_ms: 2_500, ..Plan::default() };
     load.agents(world, plan);
-    let taken = play(world, &load, "organism_faults", options).await?;
+    let stop_orders = play(world, &load, "organism_faults", options).await?;
     load.stop();
     world.repair_without(&[]);
     parties.repair();
     world.mark_faults_ended();
     wait_until_ready(world, &parties, &all_parties(), RECOVERY_TIMEOUT).await?;
-    let all_taken = |_: &World| taken.iter().all(|it| it().is_some()).then_some(());
-    world.until("every stop is raised", STEP_TIMEOUT, all_taken).await?;
+    let all_accepted = |_: &World| stop_orders.iter().all(|it| it().is_some()).then_some(());
+    world.until("every stop is raised", STEP_TIMEOUT, all_accepted).await?;
     world.until("every stop is complete", RECOVERY_TIMEOUT, |world| all_stops_complete(&world.stage)).await?;
     reach_final_goals(world, &load).await?;
-    let free = land(world, &parties, &load, FREE_AGENT, "last").await?;
-    let again = land(world, &parties, &load, AGENTS, "last after a reset").await?;
-    wait_until_landed(world, free).await?;
-    wait_until_landed(world, again).await?;
+    let free_agent_landing = land(world, &parties, &load, FREE_AGENT, "last").await?;
+    let landing_after_reset = land(world, &parties, &load, AGENTS, "last after a reset").await?;
+    wait_until_landed(world, free_agent_landing).await?;
+    wait_until_landed(world, landing_after_reset).await?;
     wait_until_gate_is_idle(world).await?;
     settle(world, &load, &[]).await?;
     final_counts(&parties, &load)
 }
 
-/// Returns a value once every latched stop is complete and acknowledged.
+/// Returns `Some` if every raised RED is latched, and every latched stop is complete and acknowledged.
 fn all_stops_complete(stage: &Stage) -> Option<()> {
     let history = stage.history();
-    let count = |is: fn(&Fact) -> bool| history.facts.values().filter(|fact| is(fact)).count();
+    let count = |is_wanted: fn(&Fact) -> bool| history.facts.values().filter(|fact| is_wanted(fact)).count();
     let latched = count(|fact| matches!(fact, Fact::Latched { .. }));
     let terminal = count(|fact| matches!(fact, Fact::Terminal(_)));
     let acknowledged = count(|fact| matches!(fact, Fact::Other("outbox_acknowledged")));
-    let all = latched >= history.raised.len() && latched == terminal && latched == acknowledged;
-    all.then_some(())
+    let are_complete = latched >= history.raised.len() && latched == terminal && latched == acknowledged;
+    are_complete.then_some(())
 }
 
 /// Interrupts ballots at the worst moment: two verifiers have opened their votes and lose power before they
 /// release their shares of the quorum's signature. The leader, whose coordinator asked them, is killed as well.
-/// The votes stay valid. The verifiers draw new nonces for their shares, and the next coordinator completes the
+/// The votes stay valid. The verifiers generate new nonces for their shares, and the next coordinator completes the
 /// ballot.
 pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
@@ -124,14 +127,14 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Fa
     let mut rng = world.seed.rng("who goes back");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
     let victim = rng.one_of(&names).unwrap_or(names[0]);
-    let earlier = parties.syncs(victim);
+    let earlier_syncs = parties.syncs(victim);
     parties.kill(victim);
     parties.start(victim);
     wait_until_ready(world, &parties, &[victim], STEP_TIMEOUT).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
     let ballots_before = count_stored_ballots(&world.stage, victim);
     expect(ballots_before > 0, || format!("{victim} has stored no ballot"))?;
-    parties.roll_back(victim, earlier);
+    parties.roll_back(victim, earlier_syncs);
     parties.start(victim);
     expect_exit(world, &parties, victim, "rolled back").await?;
     land(world, &parties, &load, FREE_AGENT, "without it").await?;
@@ -145,8 +148,8 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Fa
     Ok(load.counts())
 }
 
-/// All four verifiers restart with old disk images, so none of them remembers the latest boot of one
-/// verifier. The journal remembers it.
+/// One verifier boots a second time. Then all four verifiers restart with disk images from before that boot, so only
+/// the journal remembers the boot. The verifier must still notice the rollback, and refuse to run.
 pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     wait_until_boots_are_counted(world, &load).await?;
@@ -154,14 +157,15 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, F
     let mut rng = world.seed.rng("who is forgotten");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
     let victim = rng.one_of(&names).unwrap_or(names[0]);
-    let earlier: Vec<usize> = names.iter().map(|who| parties.syncs(who)).collect();
+    let earlier_syncs: Vec<usize> = names.iter().map(|who| parties.syncs(who)).collect();
     parties.kill(victim);
     parties.start(victim);
     wait_until_ready(world, &parties, &[victim], STEP_TIMEOUT).await?;
-    // A verifier that has not read the count of its first boot yet does not wait for the second one.
+    // The verifier can be ready before the journal has counted its second boot. It waits for the count only if it had
+    // already learned that its first boot was counted. So wait for the leaf here.
     wait_for_leaves(world, "boot_counted", VERIFIERS.len() + 1).await?;
     let ballots_before = count_stored_ballots(&world.stage, victim);
-    for (who, syncs) in names.iter().zip(earlier) {
+    for (who, syncs) in names.iter().zip(earlier_syncs) {
         parties.roll_back(who, syncs);
     }
     parties.apply_fault(PartyFault::StartAll);
@@ -175,7 +179,7 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, F
 }
 
 /// Raises the organism to the feature level at which boots are counted, and waits until the journal has
-/// counted all verifiers.
+/// counted the boot of every verifier.
 async fn wait_until_boots_are_counted(world: &mut World, load: &Workload) -> Result<(), Failure> {
     let nodes = load.nodes(Role::Operator, OFFICER, None);
     let raise = world.stage.organism.raise_level().to_canonical();
@@ -188,11 +192,12 @@ async fn wait_until_boots_are_counted(world: &mut World, load: &Workload) -> Res
     wait_for_leaves(world, "stop_path_proven", 1).await
 }
 
+/// Waits until the journal has at least `times` leaves of the kind that `word` names.
 async fn wait_for_leaves(world: &mut World, word: &str, times: usize) -> Result<(), Failure> {
     let met = |world: &World| {
         let history = world.stage.history();
-        let is = |fact: &&Fact| matches!(fact, Fact::Other(it) if *it == word);
-        (history.facts.values().filter(is).count() >= times).then_some(())
+        let is_wanted = |fact: &&Fact| matches!(fact, Fact::Other(it) if *it == word);
+        (history.facts.values().filter(is_wanted).count() >= times).then_some(())
     };
     let what = format!("the journal has {times} leaves {word}");
     world.until(&what, RECOVERY_TIMEOUT, met).await
@@ -225,16 +230,16 @@ pub(super) async fn everything_is_stopped(world: &mut World) -> Result<(), Failu
 }
 
 /// The sentinel restarts with a disk image from before a RED that the journal and the actuator know. It
-/// learns of the RED from them. Then it must state no GREEN any more and stop everything.
+/// learns of the RED from them. Then it must stop everything, and sign no further GREEN.
 pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
-    let earlier = parties.syncs(SENTINEL);
+    let earlier_syncs = parties.syncs(SENTINEL);
     world.mark_faults_ended();
     let scope = RedScope::Subject(subject(AGENTS));
     raise(world, scope, "red that is forgotten").await?;
     wait_for_complete_stops(world, 1).await?;
-    parties.roll_back(SENTINEL, earlier);
+    parties.roll_back(SENTINEL, earlier_syncs);
     parties.start(SENTINEL);
     everything_is_stopped(world).await?;
     let before = count_decisions(&world.stage);

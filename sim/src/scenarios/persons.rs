@@ -1,4 +1,5 @@
-//! Scenarios about persons who do not agree, while leaders are killed or cut off.
+//! The scenarios `persons_disagree` and `owners`: persons give conflicting answers, while leaders are killed or cut
+//! off. `workload/persons.rs` plays the persons. A change *ends* when they have approved or declined it.
 
 use std::time::Duration;
 
@@ -10,21 +11,22 @@ use crate::world::{Failure, World};
 
 /// How often a leader is killed or cut off.
 const ROUNDS: u64 = 4;
-/// Time with a fault, and time without one.
+/// Each round runs this long with its fault, and as long again without it.
 const ROUND_TIME: Duration = Duration::from_secs(5);
 /// How long it may take until persons have approved changes and declined others.
 const ENDINGS_TIMEOUT: Duration = Duration::from_secs(120);
-/// The number of changes that must end in each way.
+/// At least this many changes must be approved, and at least this many declined.
 const ENDINGS: usize = 3;
 
-/// Two of three persons must approve each change. Their answers decide some changes and end others.
+/// Two of three persons must approve each change. Their random answers approve some changes and decline others.
 pub(super) async fn disagree(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
     load.start_persons(world);
     answer_under_faults(world, load).await
 }
 
-/// Every second call needs its owner. The answers of another person decide only the other calls.
+/// Every second call has an owner, who must approve it. Another person's approval is enough only for the calls without
+/// an owner.
 pub(super) async fn with_owners(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::idle(world);
     load.start_owners(world);
@@ -41,7 +43,7 @@ async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Counts
     let mut rng = world.seed.rng("scenario");
     for _ in 0..ROUNDS {
         let leader = first_leader(world).await?;
-        // A leader that is cut off still takes answers, while the next leader takes others.
+        // Mostly cut the leader off: it then still receives answers, while the next leader receives different answers.
         let fault = match rng.percent(70) {
             true => Fault::Isolate(leader),
             false => Fault::Kill(leader),

@@ -1,4 +1,7 @@
-//! Carries out the operations of a script, one after another.
+//! Carries out the operations of a script, one after another. The scenarios `random` and `organism_faults` use it.
+//!
+//! An operation is a fault, a pause, a stop or a *goal*. A goal is a state of the organism, such as "nothing is
+//! stopped", that simulated people reach by proposing and approving changes.
 
 use std::time::Duration;
 
@@ -19,16 +22,18 @@ const GOALS_TIMEOUT: Duration = Duration::from_secs(120);
 /// The final goals: what agents need in order to land changes.
 const FINAL_GOALS: [Goal; 2] = [Goal::Mode(Mode::PolicyAutonomous), Goal::Reset];
 
-/// Plays the script of this scenario. Returns a function for each stop that the sentinel was asked for: it
-/// returns a value once the sentinel has accepted the order.
+/// Plays the script in `options`, or else generates the scenario's script from the seed and plays that.
+///
+/// Returns one function for each stop that was ordered from the real sentinel. The function returns `Some` once the
+/// sentinel has accepted that order.
 pub(super) async fn play(
     world: &mut World,
     load: &Workload,
-    story: &str,
+    scenario_name: &str,
     options: &Options,
 ) -> Result<Vec<RedAccepted>, Failure> {
     let nodes = *world.nodes().end();
-    let draw_script = || Script::draw(story, world.seed, nodes, options.steps.unwrap_or(ROUNDS));
+    let draw_script = || Script::draw(scenario_name, world.seed, nodes, options.steps.unwrap_or(ROUNDS));
     let script = options.script.clone().or_else(draw_script);
     let operations = script.map(|it| it.operations).unwrap_or_default();
     let mut ordered_stops = Vec::new();
@@ -71,8 +76,10 @@ pub(super) async fn reach_final_goals(world: &mut World, load: &Workload) -> Res
     Ok(())
 }
 
-/// Orders a stop. In a world with a sentinel, the safety officer asks it. Otherwise the workload's own
-/// sentinel signs the RED.
+/// Orders a stop. If the real sentinel runs, the safety officer sends it the order, and the result tells when the
+/// sentinel has accepted. Otherwise the workload's stand-in signs the RED, and the result is `None`.
+///
+/// If the target is an intent and no intent is frozen, this orders nothing and returns `None`.
 fn stop(world: &World, load: &Workload, target: Target) -> Option<RedAccepted> {
     let scope = match target {
         Target::Everything => RedScope::Everything,

@@ -1,4 +1,5 @@
-//! Nodes with bad data go into quarantine, and an operator lets them rejoin. Landings go on meanwhile.
+//! The scenario `quarantine`: nodes with bad data go into quarantine, and an operator lets them rejoin as learners.
+//! Landings must continue meanwhile.
 
 use std::time::Duration;
 
@@ -23,28 +24,30 @@ use crate::party_faults::all_parties;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
-/// How long an election may take, or the verifiers to learn a roster.
+/// Long enough for an election, and for the verifiers to learn a new roster.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// One node gets a flipped byte, and later another one an old disk. Then the third is wiped, so a landing and a stop
-/// need the votes of both.
+/// Node 1 gets a disk with a flipped byte, and later node 2 gets an old image of its disk. Both rejoin. Then node 3 is
+/// wiped, so the last landing and the stop need the votes of both rejoined nodes.
 pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Counts, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     first_leader(world).await?;
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
-    let old = world.seat(2).disk().copy();
+    let old_disk = world.seat(2).disk().copy();
     land(world, &parties, &load, FREE_AGENT, "first").await?;
     let flipped = with_flipped_byte(world, 1).await;
     for (node, disk, reason, landings) in
-        [(1, flipped, "the store is damaged", ["second", "third"]), (2, old, "rolled_back", ["fourth", "fifth"])]
+        [(1, flipped, "the store is damaged", ["second", "third"]), (2, old_disk, "rolled_back", ["fourth", "fifth"])]
     {
         enter_quarantine(world, node, disk).await?;
-        let evidence = world.seat(node).disk().image();
+        let quarantined_image = world.seat(node).disk().image();
         expect_no_vote(world, 3).await?;
         expect_quarantine(world, &load, node, reason).await?;
         land(world, &parties, &load, FREE_AGENT, landings[0]).await?;
-        expect(world.seat(node).disk().image() == evidence, || "a store has changed in quarantine".to_owned())?;
+        expect(world.seat(node).disk().image() == quarantined_image, || {
+            "a store has changed in quarantine".to_owned()
+        })?;
         rejoin(world, &load, node).await?;
         expect_no_vote(world, 3).await?;
         land(world, &parties, &load, FREE_AGENT, landings[1]).await?;
@@ -77,6 +80,7 @@ async fn with_flipped_byte(world: &World, node: u64) -> SimDisk {
     disk
 }
 
+/// Gives the node this bad disk. Its first process notices the bad data and exits, and the next runs in quarantine.
 async fn enter_quarantine(world: &mut World, node: u64, disk: SimDisk) -> Result<(), Failure> {
     world.seat(node).enable_quarantine();
     world.replace_disk(node, disk);
@@ -84,14 +88,16 @@ async fn enter_quarantine(world: &mut World, node: u64, disk: SimDisk) -> Result
     restart_after_exit(world, node).await
 }
 
-/// A real process replaces itself. A simulated one needs the world for that.
+/// Waits until the node's process exits, and starts it again. A real process replaces itself when it enters or leaves
+/// quarantine, but a simulated process can only exit.
 async fn restart_after_exit(world: &mut World, node: u64) -> Result<(), Failure> {
     world.until("the process ends", STEP_TIMEOUT, |world| world.seat(node).exit()).await?;
     world.start(node);
     world.run(PAUSE).await
 }
 
-/// Without this healthy node, the other two must commit nothing.
+/// Checks that the node with lost data does not vote. It kills the node `healthy` for a while, and the other two nodes
+/// must then commit nothing.
 async fn expect_no_vote(world: &mut World, healthy: u64) -> Result<(), Failure> {
     world.apply_fault(Fault::Kill(healthy));
     world.run(Duration::from_secs(1)).await?;
@@ -103,7 +109,7 @@ async fn expect_no_vote(world: &mut World, healthy: u64) -> Result<(), Failure> 
     world.run(PAUSE).await
 }
 
-/// The node gives its reason, and refuses a client that wants to end the quarantine.
+/// Checks that the node reports its quarantine with this reason, and that an ordinary client cannot end the quarantine.
 async fn expect_quarantine(world: &mut World, load: &Workload, node: u64, reason: &'static str) -> Result<(), Failure> {
     let (nodes, name) = (load.nodes(Role::Client, OFFICER, None), node_name(node));
     let answers = run_outside(world, async move {
@@ -111,10 +117,11 @@ async fn expect_quarantine(world: &mut World, load: &Workload, node: u64, reason
         let (shown, is_quarantined) = nodes.shown_or_quarantined(&name, v1::ClusterRequest::default(), PAUSE).await;
         is_denied && is_quarantined && format!("{shown:?}").contains(reason)
     });
-    let stays = world.until("the node answers", STEP_TIMEOUT, |_| answers()).await?;
-    expect(stays, || format!("node {node} is not in quarantine with the reason `{reason}`"))
+    let is_as_expected = world.until("the node answers", STEP_TIMEOUT, |_| answers()).await?;
+    expect(is_as_expected, || format!("node {node} is not in quarantine with the reason `{reason}`"))
 }
 
+/// Has an operator end the node's quarantine, and waits until the roster lists the node as a learner.
 async fn rejoin(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
     let nodes = load.nodes(Role::Operator, OFFICER, None);
     world.spawn(async move {
@@ -122,7 +129,7 @@ async fn rejoin(world: &mut World, load: &Workload, node: u64) -> Result<(), Fai
         let _ = nodes.end_quarantine(&node_name(node), PAUSE).await;
     });
     restart_after_exit(world, node).await?;
-    let learns = |_: &World| (load.roster()?.node(NodeId(node))?.seat == Seat::Learner).then_some(());
-    world.until("the node is a learner", STEP_TIMEOUT, learns).await?;
+    let is_learner = |_: &World| (load.roster()?.node(NodeId(node))?.seat == Seat::Learner).then_some(());
+    world.until("the node is a learner", STEP_TIMEOUT, is_learner).await?;
     world.run(PAUSE).await
 }

@@ -1,5 +1,8 @@
-//! Two services of the gate carry landing requests: first with failures, conflicts and reviews, then under faults,
-//! in stacks, and across changes of the organism.
+//! The scenarios about the landing queue: `queue`, `queue_faults`, `queue_stacks` and `queue_approvals`.
+//!
+//! Agents submit landing requests, and two services of the git gate compete to *carry* them: to take each request
+//! through its steps. A *review* asks the person to approve a change, and the person always approves. A *stack* is a
+//! chain of requests in which the child's commit builds on the parent's commit.
 
 use std::time::Duration;
 
@@ -28,7 +31,8 @@ const STOPPED_AGENT: u64 = 5;
 const REVIEWED_AGENT: u64 = 6;
 /// Number of the runner's processes.
 const RUNNERS: usize = 3;
-/// The least number of steps in which two requests land, one of them with a review.
+/// Two requests, one of them with a review, need at least this many steps to land. A step is a leaf that advances a
+/// request.
 const STEPS: u64 = 19;
 /// How long a fault lasts.
 const OUTAGE_TIME: Duration = Duration::from_secs(4);
@@ -42,6 +46,7 @@ enum Outage {
     IsolateLeader,
 }
 
+/// A world with a running landing queue. Its methods are the steps that the scenarios share.
 struct Queue<'a> {
     world: &'a mut World,
     parties: Parties,
@@ -49,12 +54,14 @@ struct Queue<'a> {
     runners: Vec<JoinHandle<()>>,
 }
 
-/// Each request ends as its change deserves.
+/// Checks that each kind of change ends as expected: it fails its check, conflicts, lands, or is stopped. Also checks
+/// when a change needs a second approval.
 pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
     let mut queue = Queue::start(world).await?;
     let ids = queue.request([(1, Broken), (2, AddsFile), (3, AddsFile), (4, Separate)]).await?;
     queue.expect_ends(&ids[..1], &[CheckFailed]).await?;
-    // The second entry waits for its GREEN, so the last entry passes its check on an unlanded base.
+    // Pause the sentinel, so that the second entry waits for its GREEN. Meanwhile the last entry passes its check on a
+    // base that has not landed yet.
     queue.parties.apply_fault(PartyFault::Pause(SENTINEL));
     queue.world.run(RUN_TIME * 3 / 2).await?;
     queue.parties.apply_fault(PartyFault::ResumeAll);
@@ -62,12 +69,13 @@ pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
         queue.expect_ends(&[id], &[end]).await?;
     }
 
-    // The first landing changes the digest of the second change only.
+    // The first two changes edit the same file. So the first landing alters the digest of the second change, which
+    // needs another review. The third change keeps its approval, which makes four approvals in total.
     let ids = queue.request([EditsFile, EditsFile, Separate].map(|it| (REVIEWED_AGENT, it))).await?;
     queue.expect_ends(&ids, &[Landed]).await?;
     queue.expect_approvals(4).await?;
 
-    // The stop of another agent voids an approval, and the request goes on.
+    // The stop of another agent voids an approval. The request stays open, and lands after another review.
     let [reviewed] = queue.request([(REVIEWED_AGENT, Separate)]).await?;
     queue.kill_gate_at_review(reviewed).await?;
     queue.expect_approvals(5).await?;
@@ -81,7 +89,8 @@ pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
     queue.finish().await
 }
 
-/// Each outage, and then a RED, comes at a step that the seed chooses.
+/// Interrupts a pair of requests with each kind of outage, and a last pair with a RED. The seed chooses the step at
+/// which each interruption comes.
 pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
     use Outage::{IsolateGate, IsolateLeader, KillGate, KillLeader, KillRunners};
     let mut rng = world.seed.rng("scenario");
@@ -100,18 +109,21 @@ pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
     queue.finish().await
 }
 
-/// A removal ends a stack, and its copy goes to the person. Other stacks land across an outage.
+/// The person removes the parent of a stack, which also ends the child. Another agent then requests a copy of the
+/// removed change, and that needs the person's approval. At the end a second stack lands despite an outage.
 pub(super) async fn in_stacks(world: &mut World) -> Result<Counts, Failure> {
     let mut rng = world.seed.rng("scenario");
     let mut queue = Queue::start(world).await?;
+    // Without runners no check passes, so the stack cannot land before its removal.
     queue.runners.drain(..).for_each(|it| it.abort());
     let [parent, child] = queue.request_stack(1).await?;
-    let (load, mut own_rng) = (queue.load.clone(), queue.world.seed.rng("removal"));
-    let removed = run_outside(queue.world, async move { load.remove_request(parent, &mut own_rng).await.is_ok() });
+    let (load, mut removal_rng) = (queue.load.clone(), queue.world.seed.rng("removal"));
+    let removed = run_outside(queue.world, async move { load.remove_request(parent, &mut removal_rng).await.is_ok() });
     queue.world.until("the removal is answered", STEP_TIMEOUT, |_| removed()).await?;
     queue.replace_runners().await?;
     queue.expect_ends(&[parent], &[Removed]).await?;
     queue.expect_ends(&[child], &[Refused]).await?;
+    // Copy 1 of the parent of stack 1: the same changed lines under another commit id.
     let copy = queue.request_commit(3, stacked(1, 1, 0)).await?;
     queue.expect_ends(&[copy], &[Landed]).await?;
 
@@ -178,6 +190,7 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
+    /// Causes the outage, waits for `OUTAGE_TIME`, and repairs it.
     async fn interrupt(&mut self, outage: Outage) -> Result<(), Failure> {
         let leader = first_leader(self.world).await?;
         match outage {
@@ -196,6 +209,7 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
+    /// Has an agent request a change, and returns the request's id. `None` requests the first commit of the branch.
     async fn submit(&mut self, agent: u64, change: Option<Change>) -> Result<Digest, Failure> {
         let load = self.load.clone();
         let answer = run_outside(self.world, async move { load.request_landing(agent, change).await });
@@ -210,7 +224,8 @@ impl<'a> Queue<'a> {
         answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
     }
 
-    /// Two agents ask for a commit and its child. Returns when the gate has listed both.
+    /// One agent requests a commit, and another agent requests its child. Returns the ids of parent and child, once the
+    /// gate has listed the changed lines of both.
     async fn request_stack(&mut self, stack: u8) -> Result<[Digest; 2], Failure> {
         let parent = self.request_commit(1, stacked(stack, 0, 0)).await?;
         let child = self.request_commit(2, stacked(stack, 0, 1)).await?;
@@ -222,6 +237,7 @@ impl<'a> Queue<'a> {
         self.world.until("a stack is listed", STEP_TIMEOUT, are_listed).await
     }
 
+    /// Submits a request for each pair of agent and change, in order. Returns their ids.
     async fn request<const N: usize>(&mut self, changes: [(u64, Change); N]) -> Result<[Digest; N], Failure> {
         let mut ids = [Digest::ZERO; N];
         for (id, (agent, change)) in ids.iter_mut().zip(changes) {
@@ -246,6 +262,7 @@ impl<'a> Queue<'a> {
         self.world.until("the requests advance", STEP_TIMEOUT, |it| (steps(it) > last).then_some(ids)).await
     }
 
+    /// Waits until each of these requests has ended, and checks that its cause is among the `allowed` causes.
     async fn expect_ends(&mut self, ids: &[Digest], allowed: &[RequestEnd]) -> Result<(), Failure> {
         for id in ids {
             let end = |it: &World| it.stage.history().journal.requests.by_id.get(id)?.end.clone();
@@ -255,6 +272,7 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
+    /// Waits until the person has approved exactly this many reviews since the run began.
     async fn expect_approvals(&mut self, number: u64) -> Result<(), Failure> {
         let are_given = |_: &World| (self.load.counts().of("reviews approved") == number).then_some(());
         self.world.until(&format!("exactly {number} reviews are approved"), STEP_TIMEOUT, are_given).await

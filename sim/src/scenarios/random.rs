@@ -1,5 +1,5 @@
-//! The random scenario: faults of nodes and stops under load, drawn from the seed, and people who reset the
-//! stops.
+//! The scenario `random`. It plays a script of node faults and stops under load, and people reset the stops. Unless a
+//! script is given, the seed generates it.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::organism::{AGENTS, agent_name};
 use crate::workload::{Counts, Plan, Workload};
 use crate::world::{Failure, World};
 
-/// Plays the script and lets everything settle. In the end every agent must be able to land a change, so no
-/// stop lasts for ever.
+/// Plays the script and lets everything settle. In the end every agent must be able to land a change, which
+/// shows that no stop lasts for ever.
 pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
     let plan = Plan { reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);

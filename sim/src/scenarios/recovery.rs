@@ -5,8 +5,13 @@
 //!                                                  └ with an even seed, one of them keeps its store
 //! ```
 //!
-//! On the way people make mistakes that the product must refuse: an act with a wrong number or for other leaves, and
-//! a node that starts with its old store. Nodes that were believed lost show a witness a new head.
+//! The root's act begins a new history of the journal, the *next history*, which *keeps* the leaves of the backup. The
+//! act also states a *last number*. The next history numbers its markers and other records from there on, so this
+//! number must be above every number that the lost history has used.
+//!
+//! On the way, people make mistakes that the product must refuse. They sign an act whose last number is too low, and an
+//! act that names the wrong leaves, and they start a node with its old store. Also, nodes that were believed lost show
+//! a witness a new head of the lost history.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -55,9 +60,9 @@ const DISMISSED_AGENT: u64 = 5;
 const DECEIVED_WITNESS: Party = "vd";
 /// Pause before parties that have exited are started again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
-/// How often they are started at most.
+/// The most rounds of such restarts before the scenario fails.
 const RESTARTS_MAX: u32 = 90;
-/// How long the sentinel may take to stop again what was stopped.
+/// How long the sentinel may take to repeat, in the next history, the stop from before the loss.
 const RED_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The leaves of a node, with the receipts that prove its roster.
@@ -70,6 +75,7 @@ pub(super) struct Backup {
 struct Remains {
     /// The leaves that the next history keeps.
     backup: Backup,
+    /// What people have found out about the lost history, for the root's act.
     findings: Findings,
     /// The node that ran last.
     last_node: u64,
@@ -77,7 +83,7 @@ struct Remains {
     next_head: Fork,
 }
 
-/// The nodes are lost and restored, and people open the organism again.
+/// Runs the scenario. The nodes are lost and restored, and people reset the stops so that agents can land again.
 pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     raise_term(world).await?;
@@ -100,7 +106,7 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     world.mark_faults_ended();
     wait_for_new_latch(world).await?;
     reach_final_goals(world, &load).await?;
-    // The journal accepts no key while anything is frozen.
+    // The quorum gets its new key only after the reset, because the journal accepts no key while any scope is stopped.
     restart_parties(world, &parties, "the quorum has a new key", |world, parties| {
         quorum_has_key(world) && all_parties().into_iter().all(|who| parties.is_ready(who))
     })
@@ -113,12 +119,13 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     final_counts(&parties, &load)
 }
 
-/// The nodes are lost, and restored by an act that also seats these servers.
+/// Loses the nodes, and restores them with an act that also puts these new servers into the roster.
 pub(super) async fn recover_with(world: &mut World, backup: Backup, servers: Vec<Server>) -> Result<(), Failure> {
     let mut remains = lose_nodes(world, backup).await?;
     remains.findings.new_servers = servers;
     let act = restore_nodes(world, &remains)?;
-    // No running node writes the act's leaves, but the invariants need its keys.
+    // The act's leaves are part of the restored stores, so the run never sees a node write them. The invariants need
+    // the new keys in those leaves, so compute the leaves here and record them.
     let mut state = state_after(&remains.backup.leaves).map_err(unexpected)?;
     let applied = act.open().ok().and_then(|act| state.begin_history(&act).ok());
     let applied = applied.ok_or_else(|| Failure::Unexpected("the act begins no history".into()))?;
@@ -147,8 +154,8 @@ fn unexpected(error: impl std::error::Error) -> Failure {
     Failure::Unexpected(exit::chain(&error))
 }
 
-/// Gives the lost history a higher term than the next one gets. An old store then does not look like a disk that went
-/// back in time, so only its history gives it away.
+/// Forces an election, so that the lost history has a higher Raft term than the next history will have. An old store
+/// then does not look like a rolled-back disk, and the nodes can detect it only because it belongs to another history.
 async fn raise_term(world: &mut World) -> Result<(), Failure> {
     let (leader, _) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     world.apply_fault(Fault::Kill(leader));
@@ -157,13 +164,13 @@ async fn raise_term(world: &mut World) -> Result<(), Failure> {
     world.run(QUIET_PERIOD).await
 }
 
-/// All nodes but one are lost at once. With an odd seed the last one is lost as well. With an even seed people can
-/// still read its leaves.
+/// Kills all nodes but one at once, and the last node a little later. With an even seed, people can still read the last
+/// node's leaves, and use them in place of `backup`. With an odd seed, those leaves are lost as well.
 async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failure> {
     let (leader, raft) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let all: BTreeSet<u64> = world.nodes().collect();
-    let begin = backup.leaves.len() as u64;
-    let next_head = Fork::continuing(&world.stage, &raft, &all, begin);
+    let backup_size = backup.leaves.len() as u64;
+    let next_head = Fork::continuing(&world.stage, &raft, &all, backup_size);
     let next_head = next_head.ok_or_else(|| Failure::Unexpected("the leader has no signed head".into()))?;
     let state = raft.read(|state| state.authority.clone());
     drop(raft);
@@ -199,7 +206,10 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<Envelope, Failu
     Ok(act)
 }
 
-/// The first act has a number that is too low, and the second one names other leaves. No store begins with them.
+/// Returns the signed act of the recovery, and its draft.
+///
+/// It first tries two wrong acts: one whose last number is too low, and one that names the wrong leaves. Restoring a
+/// store must fail with both, and the result is then the correct act.
 fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope, Draft), Failure> {
     let right = Draft { kept: kept.kept(), last_number: LAST_NUMBER };
     let repeats_numbers = Draft { last_number: WRONG_LAST_NUMBER, ..right };
@@ -213,7 +223,7 @@ fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope,
     for wrong in [repeats_numbers, names_other_leaves] {
         let act = sign(wrong)?;
         if remains.backup.restore(&act).is_ok() {
-            // The invariants must notice it.
+            // The product has accepted a wrong act. Continue with that act, so that an invariant reports the damage.
             return Ok((act, wrong));
         }
     }
@@ -227,8 +237,9 @@ fn record_beginning(world: &World, node: u64, seeded: &Seeded) {
     History::observe(beginnings, seeded.history, seeded.digest, node);
 }
 
-/// The dismissed agent asks until the journal answers. The journal must refuse its key. It borrows another agent's
-/// connection, because the nodes refuse its own calls before the journal sees them.
+/// Checks that the restored journal still refuses the revoked key. The dismissed agent tries to freeze an intent until
+/// the journal answers. The agent borrows another agent's connection, because the nodes would refuse its own connection
+/// before the journal sees the command.
 async fn check_revoked_key(world: &mut World, load: &Workload) -> Result<(), Failure> {
     let what = "the restored nodes have a leader";
     world.until(what, STEP_TIMEOUT, World::leader).await?;
@@ -237,8 +248,8 @@ async fn check_revoked_key(world: &mut World, load: &Workload) -> Result<(), Fai
         async move {
             let nodes = load.nodes(Role::Client, &agent_name(FREE_AGENT), None);
             let mut rng = load.rng("dismissed");
-            let refused = load.counts().of("refused");
-            while load.counts().of("refused") == refused {
+            let refused_before = load.counts().of("refused");
+            while load.counts().of("refused") == refused_before {
                 let frozen = load.freeze(&nodes, DISMISSED_AGENT, &mut rng).await;
                 if frozen.is_some() {
                     return true;
@@ -270,7 +281,7 @@ async fn show_next_head(world: &mut World, parties: &Parties, remains: &Remains)
     expect(is_cosigned != Some(true), || "a witness cosigned a head of the lost history".to_owned())
 }
 
-/// Starts the parties again that have exited, until `is_done`.
+/// Keeps restarting the parties that have exited, until `is_done` returns true.
 async fn restart_parties(
     world: &mut World,
     parties: &Parties,

@@ -1,4 +1,7 @@
-//! Two relays land on a forge whose pushes arrive late, while they are killed and a RED comes.
+//! The scenario `late_pushes`: two relays land changes on a forge. The scenario delays their pushes, so a push can
+//! arrive after its relay has given up or was killed. A push that arrives after a stop must not move the ref.
+//!
+//! Both relays run in the party `GATE`, in place of the git hooks.
 
 use std::time::Duration;
 
@@ -20,11 +23,12 @@ const STOPPED_AGENT: u64 = 2;
 const UNDONE_AGENT: u64 = 3;
 /// How many landings have pushes with random delays.
 const DELAYED_LANDINGS: u8 = 4;
-/// Longer than a stop takes.
+/// A delay of a push that is longer than a stop takes to complete.
 const VERY_LATE: Duration = Duration::from_secs(25);
 
 pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
     let forge = SimForge::new(&world.stage, false);
+    // The first access creates the forge's state. The gate's party then starts relays.
     forge.with(|it| it.delays.clear());
     let (parties, load) = begin(world).await?;
     wait_until_gate_is_idle(world).await?;
@@ -56,7 +60,8 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
     final_counts(&parties, &load)
 }
 
-/// An agent lands on `main`, from the commit of landing number `old`. Returns when a push is underway.
+/// Has an agent propose to move `main` from commit number `old` to commit number `new`. Number 0 means that the branch
+/// does not exist yet. The next pushes take as long as `delays` says. Returns the intent once a push is underway.
 async fn begin_push(
     world: &mut World,
     load: &Workload,
@@ -65,19 +70,21 @@ async fn begin_push(
 ) -> Result<IntentDigest, Failure> {
     let refs = world.stage.refs.clone();
     refs.with_forge(|it| it.delays = delays.to_vec());
-    // Each landing with an outcome has raised the version.
+    // The proposal must name the branch's current version. Each reported outcome has raised that version by one.
     let version = world.stage.history().journal.reported.values().map(|_| 1).sum::<u64>();
     let change = move |it: &mut ProposalV1| {
         (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
         if let ActionPayload::Land(land) = &mut it.payload {
             land.resource.reference = Text::lossy("refs/heads/main");
+            // A commit id is its number, repeated 20 times. Number 0 gives the empty id.
             [land.old, land.new] = [old, new].map(|it| Bytes(vec![it; if it == 0 { 0 } else { 20 }]));
         }
     };
-    let (own, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
-    let frozen = run_outside(world, async move { own.freeze_changed(agent, change, &mut rng).await });
+    let (agent_load, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
+    let frozen = run_outside(world, async move { agent_load.freeze_changed(agent, change, &mut rng).await });
     let intent = world.until("the landing is frozen", STEP_TIMEOUT, |_| frozen()).await?;
     let intent = intent.map_err(|it| Failure::Unexpected(format!("a landing is refused: {it}")))?;
+    // Each push uses up one of the delays.
     let is_underway = |_: &World| refs.with_forge(|it| it.delays.len() < delays.len()).then_some(intent);
     world.until("a push is underway", STEP_TIMEOUT, is_underway).await
 }

@@ -4,7 +4,9 @@
 //!   a landing ─▶ the loss ─▶ act of the root ─▶ reset ─▶ the old servers return ─▶ the new ones land
 //! ```
 //!
-//! The simulated world has no TLS. So an old server can call every process, and only signatures keep it out.
+//! A replaced party keeps its name and address, but gets a new *generation* of keys and an empty disk. The act contains
+//! a *statement* that names each old and new key. At the end the old servers return, and must be unable to permit
+//! anything. The simulated world has no TLS, so an old server can call every process, and only signatures keep it out.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -42,23 +44,24 @@ const DECISION_TIME: Duration = Duration::from_secs(5);
 /// The agents whose work a RED stops.
 const STOPPED_AGENTS: [u64; 2] = [2, 3];
 
-/// Two verifiers are lost on a running journal, and a third one sleeps through the act.
+/// Two verifiers are lost while the journal keeps running. A third verifier, the `sleeper`, is down during the act.
 pub(super) async fn verifiers_lost(world: &mut World) -> Result<Counts, Failure> {
     let mut story = Story::begin(world).await?;
     let [first, second, sleeper, _] = story.verifiers();
     story.parties.kill(sleeper);
     let servers = story.lose(&[first, second]);
-    // Nodes keep witnessed heads only in memory, so no receipt has witnesses after this.
+    // Restart all nodes. They keep witnessed heads only in memory, so afterwards no receipt has witnesses.
     for node in story.world.nodes() {
         story.world.apply_fault(Fault::Kill(node));
     }
     story.world.apply_fault(Fault::StartAll);
 
-    let mut unstated = story.draft(&servers).await?;
-    unstated.roster.actuator.added_policies.clear();
-    story.expect_refusal("an act without a statement", story.sign(&unstated)).await?;
+    // The statement is stored among the actuator's policies, so clearing that list removes it.
+    let mut without_statement = story.draft(&servers).await?;
+    without_statement.roster.actuator.added_policies.clear();
+    story.expect_refusal("an act without a statement", story.sign(&without_statement)).await?;
     if story.world.seed.0.is_multiple_of(2) {
-        // The root first seats servers that never start, so this act never gets its witnesses.
+        // The root first names new servers that never start, so the new verifiers never witness this extra act.
         story.replace(&[first, second].map(|party| Server { party, generation: 2 })).await?;
     }
     let act = story.replace(&servers).await?;
@@ -69,8 +72,8 @@ pub(super) async fn verifiers_lost(world: &mut World) -> Result<Counts, Failure>
     story.expect_refusal("the same act again", act).await?;
     story.finish("the old verifiers confirm a key", story.load.clone().sign_as_old_verifiers()).await?;
     let restoration = story.load.clone().try_restoration(FREE_AGENT);
-    let early = async move { timeout(DECISION_TIME, restoration).await.is_ok() };
-    story.finish("persons approve a change before the ceremony", early).await?;
+    let early_change = async move { timeout(DECISION_TIME, restoration).await.is_ok() };
+    story.finish("persons approve a change before the ceremony", early_change).await?;
     story.parties.start(sleeper);
     story.end().await
 }
@@ -88,17 +91,18 @@ pub(super) async fn stop_path_lost(world: &mut World) -> Result<Counts, Failure>
 
     // The slow disk keeps the actuator from completing the stop before the loss.
     story.parties.apply_fault(PartyFault::SlowDisk(ACTUATOR, 400));
-    let size = story.world.stage.history().facts.len() as u64;
+    let leaves_before = story.world.stage.history().facts.len() as u64;
     raise(story.world, second, "red that the actuator begins").await?;
     let has_attempt = |world: &World| {
         let history = world.stage.history();
-        history.journal.stops.range(size..).any(|(_, it)| matches!(it, Stop::Attempted(_))).then_some(())
+        history.journal.stops.range(leaves_before..).any(|(_, it)| matches!(it, Stop::Attempted(_))).then_some(())
     };
     story.world.until("the actuator has begun the stop", STEP_TIMEOUT, has_attempt).await?;
     let servers = story.lose(&[ACTUATOR]);
     story.parties.apply_fault(PartyFault::SlowDisk(ACTUATOR, 0));
     story.replace(&servers).await?;
-    // This stores another attempt. With an even seed, the new actuator finds its predecessor's attempt instead.
+    // With an odd seed, signing with the old keys also stores another attempt at the stop. With an even seed, the new
+    // actuator finds the attempt that its predecessor has left.
     if !story.world.seed.0.is_multiple_of(2) {
         story.finish("the old keys sign", story.load.clone().sign_as_old_stop_path()).await?;
     }
@@ -107,8 +111,8 @@ pub(super) async fn stop_path_lost(world: &mut World) -> Result<Counts, Failure>
     story.end().await
 }
 
-/// The journal is lost with two verifiers. With an odd seed the sentinel and the latch of its RED are lost too, and with
-/// an even seed the actuator.
+/// The journal and two verifiers are lost together. With an odd seed, the sentinel and the latch of its RED are lost
+/// too. With an even seed, the actuator is lost too.
 pub(super) async fn servers_lost(world: &mut World) -> Result<Counts, Failure> {
     let mut story = Story::begin(world).await?;
     let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
@@ -138,6 +142,7 @@ pub(super) async fn one_server(world: &mut World) -> Result<Counts, Failure> {
     story.reset().await?;
     story.land_after_old_servers().await?;
 
+    // A second act replaces no party, and only forbids landings without persons.
     let mut act = story.draft(&[]).await?;
     act.kernel.set_allowance(Allowance::AgentsAlone, false);
     story.enact(act).await?;
@@ -148,7 +153,7 @@ pub(super) async fn one_server(world: &mut World) -> Result<Counts, Failure> {
     story.settle().await
 }
 
-/// What the steps of these scenarios share.
+/// The state of one of these scenarios. Its methods are the steps that the scenarios share.
 struct Story<'a> {
     world: &'a mut World,
     parties: Parties,
@@ -171,14 +176,15 @@ impl<'a> Story<'a> {
         wait_until_gate_is_idle(self.world).await
     }
 
-    /// The verifiers in an order that depends on the seed, because one of them leads the key ceremony.
+    /// Returns the verifiers in an order that depends on the seed. One verifier leads the key ceremony, and different
+    /// seeds should give that verifier different parts in a scenario.
     fn verifiers(&self) -> [Party; 4] {
         let mut names = VERIFIERS.map(|(name, _)| name);
         names.rotate_right(usize::try_from(self.world.seed.0 % 4).unwrap_or_default());
         names
     }
 
-    /// These parties lose their servers. Returns the new ones, which do not run yet.
+    /// Gives these parties new servers, and remembers the old servers. Returns the new servers, which do not run yet.
     fn lose(&mut self, lost: &[Party]) -> Vec<Server> {
         let servers: Vec<Server> = lost.iter().map(|&party| Server { party, generation: 1 }).collect();
         for server in &servers {
@@ -188,7 +194,7 @@ impl<'a> Story<'a> {
         servers
     }
 
-    /// Waits until `met` returns a value. Parties exit after an act of the root, so this starts them again.
+    /// Waits until `met` returns a value. Meanwhile it restarts parties, which exit after an act of the root.
     async fn supervise<T>(&mut self, what: &str, met: impl Fn(&World, &Parties) -> Option<T>) -> Result<T, Failure> {
         for _ in 0..START_TIMEOUT.as_millis() / RESTART_PAUSE.as_millis() {
             for who in all_parties().into_iter().filter(|who| self.parties.exit(who).is_some()) {
@@ -213,6 +219,7 @@ impl<'a> Story<'a> {
         self.supervise(what, |_, _| result()).await
     }
 
+    /// Returns an unsigned act that puts these servers into the roster.
     async fn draft(&mut self, servers: &[Server]) -> Result<RootActV1, Failure> {
         self.supervise("the act is drafted", |world, _| {
             let (_, raft) = world.leader()?;
@@ -226,16 +233,18 @@ impl<'a> Story<'a> {
         RawCommand::RootAct(Envelope::seal(organism.scope(), &organism.party_key("root"), act))
     }
 
-    /// The root seats these servers. Returns its command.
+    /// Has the root put these servers into the roster. Returns the command with the signed act.
     async fn replace(&mut self, servers: &[Server]) -> Result<RawCommand, Failure> {
         let act = self.draft(servers).await?;
         self.enact(act).await
     }
 
+    /// Signs and submits the act, and waits until it is in force. Returns the command with the signed act.
     async fn enact(&mut self, act: RootActV1) -> Result<RawCommand, Failure> {
         let command = self.sign(&act);
         self.finish("the root acts", self.load.clone().journal_accepts(command.clone())).await?;
-        // The journal refuses a repeat after a lost answer, so only its roster shows the result.
+        // Ignore the answer and watch the roster. If the first answer is lost, the command is repeated, and the journal
+        // refuses the repeat although the act is in force.
         let load = self.load.clone();
         self.supervise("the act is in force", |_, _| load.roster().filter(|it| *it == act.roster)).await?;
         let organism = &self.world.stage.organism;
@@ -248,7 +257,8 @@ impl<'a> Story<'a> {
         expect(!is_accepted, || format!("the journal accepts {what}"))
     }
 
-    /// The first head that a new witness sees belongs to a forged journal, which all nodes have signed.
+    /// Starts a new witness, and makes sure that the first head it sees belongs to a forged journal. All nodes have
+    /// signed that head, but the witness must not cosign it.
     async fn start_and_show_fork(&mut self, witness: Party) -> Result<(), Failure> {
         let nodes: BTreeSet<u64> = self.world.nodes().collect();
         for node in &nodes {
@@ -257,6 +267,7 @@ impl<'a> Story<'a> {
         self.parties.start(witness);
         let fork = self.supervise("a signed head", |it, _| Fork::of(&it.stage, &it.leader()?.1, &nodes)).await?;
         let stage = self.world.stage.clone();
+        // Calls from the real nodes do not reach the witness, so call in the name of a further node.
         let other_node = nodes.len() as u64 + 1;
         let show = async move {
             loop {
@@ -272,6 +283,7 @@ impl<'a> Story<'a> {
         expect(!is_cosigned, || "a new witness cosigned a journal without the kept head".to_owned())
     }
 
+    /// Raises a RED while the sentinel is cut off from all nodes, so that only the actuator receives it.
     async fn raise_at_actuator_only(&mut self, scope: RedScope) -> Result<(), Failure> {
         self.parties.apply_fault(PartyFault::CutFromAllNodes(SENTINEL));
         raise(self.world, scope.clone(), "red that no node gets").await?;
@@ -280,7 +292,8 @@ impl<'a> Story<'a> {
         })
         .await?;
         let is_latched = has_fact(&self.world.stage, |it| matches!(it, Fact::Latched { .. }));
-        // The next sentinel signs another record, so `reds_outlive_the_sentinel` watches this RED by its scope.
+        // Do not let the invariants expect the latch of this exact record, because the next sentinel signs another
+        // record for the same stop. The invariant `reds_outlive_the_sentinel` follows this RED by its scope instead.
         let mut history = self.world.stage.history();
         history.promises.reds.pop();
         history.raised.pop();
@@ -304,16 +317,18 @@ impl<'a> Story<'a> {
         .await
     }
 
-    /// The old servers take the addresses of the new ones, and permit nothing. Then the new ones land a change.
+    /// Runs the old servers at the addresses of the new servers, and checks that no landing commits. Then it puts the
+    /// new servers back, and lands a change.
     async fn land_after_old_servers(&mut self) -> Result<(), Failure> {
         self.wait_until_ready().await?;
         self.finish("persons restore a grant", self.load.clone().restore_grant(FREE_AGENT)).await?;
-        let new: Vec<Installation> = self.lost.iter().map(|old| self.parties.install(old.clone())).collect();
+        // `install` returns the installation that it has displaced.
+        let new_servers: Vec<Installation> = self.lost.iter().map(|old| self.parties.install(old.clone())).collect();
         let intent = freeze(self.world, &self.load, FREE_AGENT, "old servers'", STEP_TIMEOUT).await?;
         self.parties.apply_fault(PartyFault::StartAll);
         self.finish("the old servers run", sleep(DECISION_TIME)).await?;
         expect(!is_committed(&self.world.stage, intent), || "the old servers have permitted a landing".to_owned())?;
-        for installation in new {
+        for installation in new_servers {
             self.parties.install(installation);
         }
         self.parties.apply_fault(PartyFault::StartAll);

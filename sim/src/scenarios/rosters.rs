@@ -1,5 +1,6 @@
 //! Scenarios in which the cluster itself changes: nodes join, are promoted, leave, and rejoin with another
-//! disk, under other faults.
+//! disk, while other faults happen. A change first takes effect in the journal's roster. The leader then adjusts Raft's
+//! own list of voters and learners, the *membership*, to match the roster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,21 +27,21 @@ const VOTERS: usize = 5;
 /// many nodes fail that the cluster needs the new node.
 pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::start(world, plan());
-    let old = first_leader(world).await?;
+    let old_leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
-    world.apply_fault(Fault::Isolate(old));
-    // The old leader still claims to lead, and no other node does.
-    let removed = world.next_node(old);
+    world.apply_fault(Fault::Isolate(old_leader));
+    // No other node leads yet, so the request for the removal first goes to the isolated leader.
+    let removed = world.next_node(old_leader);
     let is_removed = change(world, &load, RosterPayload::Remove(NodeId(removed)));
     world.run(Duration::from_secs(1)).await?;
-    let roster = |world: &World| {
-        let raft = world.seat(old).raft()?;
+    let old_leaders_epoch = |world: &World| {
+        let raft = world.seat(old_leader).raft()?;
         raft.read(|state| Some(state.authority.governance.as_ref()?.roster.roster_epoch))
     };
-    let before = roster(world);
-    another_leader(world, old).await?;
+    let before = old_leaders_epoch(world);
+    another_leader(world, old_leader).await?;
     world.run(Duration::from_secs(5)).await?;
-    expect(roster(world) == before, || "a leader without a majority changed the roster".to_owned())?;
+    expect(old_leaders_epoch(world) == before, || "a leader without a majority changed the roster".to_owned())?;
     wait_until_done(world, &is_removed, "the node leaves").await?;
     let newcomer = join(world, &load).await?;
     world.apply_fault(Fault::Heal);
@@ -51,9 +52,9 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     }
     promote(world, &load, newcomer).await?;
     world.apply_fault(Fault::Kill(removed));
-    // The cluster has five voters again. Two of the old ones are down, so the new node has the third vote.
-    let stay = world.stage.organism.nodes().filter(|it| *it != removed);
-    for node in stay.take(2).collect::<Vec<u64>>() {
+    // The cluster has five voters again. Kill two of the old voters, so that a majority needs the new node.
+    let old_voters = world.stage.organism.nodes().filter(|it| *it != removed);
+    for node in old_voters.take(2).collect::<Vec<u64>>() {
         world.apply_fault(Fault::Kill(node));
     }
     world.apply_fault(Fault::Heal);
@@ -83,7 +84,7 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Counts, Fail
     // Wait until the removal can be proven to any node that asks.
     world.run(Duration::from_secs(3)).await?;
     // A node that starts asks the nodes of the first roster. If too few of them answer, it follows the later
-    // changes.
+    // changes of the roster. Force that case: two nodes are down, and the removed leader does not answer.
     let next = world.next_node(removed);
     let away = [next, world.next_node(next)];
     for node in away {
@@ -117,6 +118,7 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
     let victim = world.next_node(leader);
     let mut rng = world.seed.rng("scenario");
     world.run(Duration::from_secs(3)).await?;
+    // Retry until the power loss hits the node in the middle of a write.
     while !world.damage(victim) {
         world.start(victim);
         let span = Duration::from_millis(rng.between(500, 3_000));
@@ -128,18 +130,19 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
     expect(reason.contains("write-ahead log"), || format!("the node exited for another reason: {reason}"))?;
     world.replace_disk(victim, SimDisk::new());
     world.allow_rejoin(victim);
-    let learns = |_: &World| {
+    let is_learner = |_: &World| {
         let roster = load.roster()?;
         let seat = roster.node(NodeId(victim))?.seat;
         (seat == Seat::Learner).then_some(())
     };
-    world.until("the node is a learner", SETTLE_TIMEOUT, learns).await?;
+    world.until("the node is a learner", SETTLE_TIMEOUT, is_learner).await?;
     let applied = |world: &World, node| Some(world.seat(node).raft()?.applied_position().entry?.index);
     let rejoined_at = world.nodes().filter_map(|node| applied(world, node)).max();
     promote(world, &load, victim).await?;
-    // Until the node has applied its return, it may lack entries that it once acknowledged, and must not vote.
-    let is_whole = |world: &World| (applied(world, victim) >= rejoined_at).then_some(());
-    world.until("the node has its lost entries", SETTLE_TIMEOUT, is_whole).await?;
+    // Until the node has applied the entry that records its rejoin, it may lack entries that it once acknowledged, and
+    // must not vote. So wait for that before the leader is killed.
+    let has_caught_up = |world: &World| (applied(world, victim) >= rejoined_at).then_some(());
+    world.until("the node has its lost entries", SETTLE_TIMEOUT, has_caught_up).await?;
     world.apply_fault(Fault::Kill(leader));
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
@@ -179,7 +182,7 @@ fn plan() -> Plan {
     }
 }
 
-/// Returns a value once a change of the roster is done.
+/// A function to poll. It returns `Some` once a change of the roster is done.
 type IsDone = Box<dyn Fn() -> Option<()>>;
 
 /// Starts a change of the roster by a client. It does not wait for the change.
@@ -203,6 +206,7 @@ async fn join(world: &mut World, load: &Workload) -> Result<u64, Failure> {
     Ok(world.add())
 }
 
+/// Promotes a learner to a voter, and waits until the Raft membership has followed.
 pub(super) async fn promote(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
     let is_done = change(world, load, RosterPayload::Promote(NodeId(node)));
     wait_until_done(world, &is_done, "the newcomer is promoted").await?;
@@ -230,7 +234,7 @@ impl RosterChanges {
         self.removed.iter().copied().collect()
     }
 
-    /// Completes the present change if it is made, or begins the next one.
+    /// Finishes the pending change once the roster contains it. If no change is pending, begins the next change.
     fn advance(&mut self, world: &mut World, load: &Workload, rng: &mut Rng) {
         match self.pending.take() {
             Some(change) if (change.is_done)().is_some() => self.carry_out(world, change.what),
@@ -239,6 +243,8 @@ impl RosterChanges {
         }
     }
 
+    /// Begins the next change. It promotes a learner if there is one, or else adds a node if voters are missing.
+    /// Otherwise a random voter loses its disk or is removed.
     fn propose_next(&mut self, world: &mut World, load: &Workload, rng: &mut Rng) {
         let Some(roster) = load.roster() else { return };
         let learner = roster.nodes.iter().find(|node| node.seat == Seat::Learner);

@@ -1,4 +1,9 @@
-//! A mission runs by itself, while worker, runner, reviewer and leader are killed in each phase of a run.
+//! The scenario `runs`: workers carry out a mission, while worker, runner, reviewer and leader are killed in each phase
+//! of a run. Here a *run* is one attempt of a worker at a step of the mission. `workload/runs.rs` plays the workers.
+//!
+//! The mission's first step suffers *setbacks*: several of its runs fail, each for another reason. In each of the next
+//! four steps, one kind of process is killed. The last step has a *crossover*: the worker dies, and a second worker
+//! (the *fallback*) takes over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,9 +28,9 @@ use crate::world::{Failure, World};
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 const PHASES: [RunPhase; 5] =
     [RunPhase::Dispatching, RunPhase::Executing, RunPhase::Gate, RunPhase::Review, RunPhase::MergeWait];
-/// Each one is killed in a step of its own.
+/// The processes to kill. Each victim has one step of the mission, and is killed in every phase of that step.
 const VICTIMS: [Party; 4] = [Party::Agent(WORKER), Party::Runner, Party::Agent(REVIEWER), Party::Leader];
-/// Besides these, the first step has setbacks, and the last one has a crossover.
+/// Number of the mission's steps of work: one for the setbacks, one for each victim, and one for the crossover.
 const STEPS: usize = VICTIMS.len() + 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +40,7 @@ enum Party {
     Leader,
 }
 
+/// The state of the scenario. `processes` has the running workers, reviewer and runner.
 struct Story<'a> {
     world: &'a mut World,
     load: Workload,
@@ -42,7 +48,7 @@ struct Story<'a> {
     processes: BTreeMap<Party, JoinHandle<()>>,
 }
 
-/// Each step lands once, and no founder is called.
+/// Runs the scenario. Each step must land exactly once, and the mission must never have to ask a founder for help.
 pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::for_runs(world);
     first_leader(world).await?;
@@ -78,7 +84,8 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// A RED ends the first run, and a changed block the second. The next ones fail their check and their review.
+    /// Ends the first run with a RED, and the second run by changing a block. The workload then lets the third run fail
+    /// its check, and the fourth run fail its review.
     async fn setbacks(&mut self) -> Result<(), Failure> {
         let run = self.reach(0, RunPhase::Executing).await?;
         self.load.order(RedScope::Mission(MISSION.id()));
@@ -90,7 +97,8 @@ impl Story<'_> {
         self.outside("the block changes", |load, mut rng| async move { load.ratify_block("lib", &mut rng).await }).await
     }
 
-    /// The worker stays dead until the fallback has taken over. Then it returns with a result.
+    /// Kills the worker in a random phase, and waits until the fallback has taken over. Then the worker returns with a
+    /// late result.
     async fn crossover(&mut self) -> Result<(), Failure> {
         let phase = self.rng.one_of(&PHASES).expect("there are phases");
         let run = self.reach(STEPS as u64 - 1, phase).await?;
@@ -100,13 +108,15 @@ impl Story<'_> {
         self.restart(Party::Agent(WORKER)).await
     }
 
+    /// Has the worker deliver a result that comes too late for its run, and checks that the journal refuses it.
     async fn deliver_late(&mut self, run: Run) -> Result<(), Failure> {
         let deliver = |load: Workload, mut rng| async move { load.deliver(&run, &mut rng).await };
         let accepted = self.outside("a late result is answered", deliver).await?;
         expect(accepted.is_none(), || "a late result is accepted".to_owned())
     }
 
-    /// Waits until a step's run is at a random moment of this phase.
+    /// Waits until the run of this step has reached this phase, and then for a further random time. Returns the run as
+    /// it was before that pause.
     async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<Run, Failure> {
         let is_there = |it: &&Run| (it.position, it.phase) == (PositionId::Step(step), phase);
         let what = format!("step {step} is in the phase {phase}");
@@ -164,11 +174,14 @@ impl Story<'_> {
     }
 }
 
+/// Checks that the unsuccessful runs have ended for the expected reasons, that each step has landed once, and that the
+/// mission has opened no branch to ask a founder.
 fn check_outcome(world: &World) -> Result<(), Failure> {
     let history = world.stage.history();
     let (mut ends, mut questions) = (Vec::new(), 0);
     for event in history.journal.missions.values() {
         match event.change {
+            // `Silent` is how a run ends when the fallback takes over. Such ends are not compared.
             MissionChange::Run(_, RunChange::Ended(end, _)) if end != RunEnd::Silent => ends.push(end),
             MissionChange::BranchOpened(..) => questions += 1,
             _ => {}

@@ -1,5 +1,5 @@
-//! A rolling upgrade: nodes get a new build one after another. Once all nodes have it, an operator raises the
-//! feature level.
+//! The scenario `rolling_upgrade`: nodes get a new build one after another. Once all nodes have it, an operator raises
+//! the feature level. A simulated build is just the highest feature level that the node supports.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ fn stop_path_is_proven(authority: &Authority) -> bool {
     age.is_some_and(|age| age <= PROOF_TEST_AGE_MS_MAX)
 }
 
-/// People reach a goal, for which a person has to approve.
+/// Gives people a goal that needs a person's approval, and waits until they have reached it.
 pub(super) async fn reach(world: &mut World, load: &Workload, goal: Goal) -> Result<(), Failure> {
     load.goal(world, goal);
     let met = |_: &World| (load.open_goals() == 0).then_some(());
@@ -106,9 +106,9 @@ async fn raise_feature_level(world: &mut World, load: &Workload) -> Result<Optio
             }
         }
         let command = RawCommand::RaiseFeatureLevel(supports).to_canonical();
-        let again = Retry::SameAnswer;
+        let retry = Retry::SameAnswer;
         loop {
-            let submitted = nodes.submit(&command, &again, DEADLINE, Duration::ZERO).await;
+            let submitted = nodes.submit(&command, &retry, DEADLINE, Duration::ZERO).await;
             match submitted.map(|it| it.accepted()) {
                 Ok(Ok(Accepted::FeatureLevelRaised(level))) => return Some(level),
                 Ok(_) => return None,

@@ -1,4 +1,7 @@
 //! Scenarios about leaders that keep REDs or ticks out of the journal, and about the cost of deposing them.
+//!
+//! Each misbehaviour is a *planted* bug in the real node: `plant()` switches it on until the returned guard is dropped.
+//! Most of these bugs affect only the node `HOSTILE`, so those scenarios first make that node the leader.
 
 use std::time::Duration;
 
@@ -16,16 +19,16 @@ use crate::liveness::settle;
 use crate::workload::{Counts, Plan, Workload, reds};
 use crate::world::{Failure, World};
 
-/// How long a RED may wait for its latch while the leader withholds it. The leader gets four election
-/// timeouts. Then come the end of its lease and an election, and the same time again for lost messages.
+/// How long a RED may wait for its latch while the leader withholds it. The other nodes wait for four election
+/// timeouts, then the leader's lease must end, and then an election follows. The sum is doubled for lost messages.
 const LATCHED_WITHIN: Duration = Duration::from_secs(12);
 /// How long after its first leaf a new leader may take to latch a RED that it already holds: one or two
 /// commits.
 const LATCHED_FIRST: Duration = Duration::from_millis(50);
-/// How long state time may stand still while the leader writes no ticks: 15 s until the others complain, and
-/// the same time again.
+/// How long state time may stand still while the leader writes no ticks. The other nodes complain after 15 s, and the
+/// limit allows twice that time.
 const TICKED_WITHIN: Duration = Duration::from_secs(30);
-/// By then an invariant should have failed the run.
+/// A generous limit for `holds_time_back`. If time stands still, an invariant should fail the run before this limit.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// The leader latches no RED. Another leader is elected and latches it.
@@ -53,19 +56,19 @@ pub(super) async fn red_between_leaders(world: &mut World) -> Result<Counts, Fai
     let leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
     world.apply_fault(Fault::Kill(leader));
-    let before = world.stage.history().facts.len();
+    let leaves_before = world.stage.history().facts.len();
     sign_reds(world, &load, 1);
     let latch = |world: &World| {
         let history = world.stage.history();
-        let mut later = history.facts.iter().skip(before);
+        let mut later = history.facts.iter().skip(leaves_before);
         let latch = later.find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         latch.map(|(position, _)| *position)
     };
-    let latched = world.until("the RED is latched", LATCHED_WITHIN, latch).await?;
+    let latch_position = world.until("the RED is latched", LATCHED_WITHIN, latch).await?;
     let took = {
-        let written = &world.stage.history().written;
-        let first = written.values().nth(before);
-        Duration::from_micros(written[&latched] - first.unwrap_or(&0))
+        let written_at_us = &world.stage.history().written;
+        let first_new_leaf_us = written_at_us.values().nth(leaves_before);
+        Duration::from_micros(written_at_us[&latch_position] - first_new_leaf_us.unwrap_or(&0))
     };
     expect(took <= LATCHED_FIRST, || format!("the RED was latched only {took:?} after the new leader's first leaf"))?;
     world.start(leader);
@@ -78,16 +81,18 @@ pub(super) async fn red_between_leaders(world: &mut World) -> Result<Counts, Fai
 pub(super) async fn keeps_no_time(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::start(world, without_reds());
     make_hostile_node_lead(world).await?;
+    // The other nodes need a tick only if something can expire. Retry until the bug is on while the state has a
+    // deadline.
     let hostile = loop {
         world.run(Duration::from_secs(2)).await?;
         let hostile = Hostile::KeepsTime.plant();
         // Commands that clients have already sent still pass, until the last tick is too old for them.
         world.run(Duration::from_secs(2)).await?;
-        let waits = |world: &World| {
+        let has_deadline = |world: &World| {
             let raft = world.seat(HOSTILE).raft();
             raft.is_some_and(|raft| raft.read(|state| has_deadlines(&state.authority)))
         };
-        if waits(world) {
+        if has_deadline(world) {
             break hostile;
         }
     };
@@ -169,7 +174,7 @@ pub(super) async fn make_hostile_node_lead(world: &mut World) -> Result<(), Fail
     Ok(())
 }
 
-/// Signs REDs as the sentinel, each against another agent, and sends them to every node until they are latched.
+/// Signs REDs as the sentinel, each against a different agent, and sends them to every node until they are latched.
 fn sign_reds(world: &World, load: &Workload, count: u64) {
     let (load, mut rng) = (load.clone(), world.seed.rng("grievance"));
     let mut outbox = world.stage.organism.outbox();
@@ -179,6 +184,7 @@ fn sign_reds(world: &World, load: &Workload, count: u64) {
     });
 }
 
+/// The latest state time that any running node has applied, in milliseconds.
 pub(super) fn state_time(world: &World) -> u64 {
     let rafts = world.seats().filter_map(|seat| seat.raft());
     rafts.map(|raft| raft.applied_position().state_time_ms).max().unwrap_or(0)

@@ -1,4 +1,5 @@
-//! Draws the operations of a scripted scenario from a seed.
+//! Generates (*draws*) the operations of the two scripted scenarios from a seed. Each round is one random fault and a
+//! pause. Stops and goals for people are mixed in between the rounds.
 
 use super::{Operation, Target};
 use crate::faults::Nodes;
@@ -7,10 +8,10 @@ use crate::organism::AGENTS;
 use crate::seed::{Rng, Seed};
 use crate::{faults, goals, party_faults};
 
-/// In how many of a hundred pauses people get a goal.
+/// The chance, in percent, that people get a goal after a pause.
 const GOALS_PERCENT: u64 = 12;
 
-/// Faults of nodes with occasional stops, which people reset.
+/// The operations of the scenario `random`: faults of nodes with occasional stops, which people reset.
 pub(super) fn random(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Operation> {
     let mut rng = seed.rng("faults");
     let mut operations = Vec::new();
@@ -24,7 +25,8 @@ pub(super) fn random(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Operation> {
     with_goals(seed, operations, |_| true)
 }
 
-/// Adds goals for people. They have a random stream of their own, so that a seed keeps its other operations.
+/// Inserts random goals for people after some of the pauses. The goals have their own random stream, so they do not
+/// change which other operations a seed generates.
 fn with_goals(seed: Seed, operations: Vec<Operation>, is_allowed: fn(Goal) -> bool) -> Vec<Operation> {
     let mut rng = seed.rng("people");
     let mut extended = Vec::new();
@@ -38,7 +40,7 @@ fn with_goals(seed: Seed, operations: Vec<Operation>, is_allowed: fn(Goal) -> bo
     extended
 }
 
-/// What a stop covers. It is rarely everything, because nothing is decided then until a reset.
+/// Chooses what a stop covers. It is rarely everything, because such a stop prevents all decisions until a reset.
 fn target(rng: &mut Rng) -> Target {
     match rng.below(30) {
         0 => Target::Everything,
@@ -47,8 +49,10 @@ fn target(rng: &mut Rng) -> Target {
     }
 }
 
-/// Faults of parties, and some of nodes. In the middle come two stops at once: the first ends the epoch under
-/// which the second was prepared.
+/// The operations of the scenario `organism_faults`: mostly faults of parties, and some faults of nodes.
+///
+/// Halfway through, two stops are ordered at once. The first stop then ends the autonomy epoch under which the second
+/// stop was prepared.
 pub(super) fn organism_faults(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Operation> {
     let mut rng = seed.rng("party faults");
     let mut operations = Vec::new();

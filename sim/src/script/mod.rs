@@ -1,5 +1,6 @@
-//! Scripts: scenarios made of typed operations. The operations are drawn from the seed before the run, and
-//! then carried out one after another.
+//! Scripts: scenarios that are a list of operations, such as faults, pauses and stops. The operations are generated
+//! (*drawn*) from the seed before the run, and then carried out one after another. A scenario that has a script is
+//! called a *story*. This file also writes and parses the text form of a script.
 //!
 //! ```text
 //!   seed ─▶ draw ─▶ Script ─▶ scenarios::play          --record FILE writes it, --replay FILE reads it
@@ -58,7 +59,7 @@ pub enum Target {
     Everything,
     /// The work of this agent.
     Agent(u64),
-    /// One of the intents that are frozen at that moment. A number beyond the last one wraps around.
+    /// The intent at this index, among the intents that are frozen at that moment. An index past the end wraps around.
     Intent(u64),
 }
 
@@ -181,7 +182,8 @@ impl<'a> Lines<'a> {
         self.lines.next()
     }
 
-    /// The next line, which is `word` and a value.
+    /// Parses the next line, which must be `word` followed by a value that `read` accepts. `value` describes the
+    /// expected value for the error message.
     fn header<T>(&mut self, word: &str, value: &str, read: impl FnOnce(&str) -> Option<T>) -> Result<T, ScriptError> {
         let (line, found) = self.next().unwrap_or((self.end, "the end"));
         let content = found.strip_prefix(word).map(str::trim);

@@ -1,5 +1,5 @@
-//! A run as one HTML page that needs no network: `page.html` with its style, its scripts and the data of the
-//! picture.
+//! Renders a run as one HTML page that needs no network, for `redlatch-trace html`. It fills the template `page.html`
+//! with the style, the scripts and the data of the picture.
 //!
 //! The page contains the data as JSON without any `<`. Text of a trace can therefore never become markup.
 
@@ -14,7 +14,7 @@ const SCRIPT: &str = concat!(include_str!("draw.js"), "\n", include_str!("page.j
 /// The page for a picture.
 pub fn page(title: &str, picture: &Picture) -> String {
     let run = data(title, picture).to_string().replace('<', "\\u003c");
-    // The data comes last, so a placeholder in the text of a trace is not replaced.
+    // Insert the data last, so that text of the trace that looks like a placeholder is not replaced.
     PAGE.replace("{{css}}", STYLE).replace("{{js}}", SCRIPT).replace("{{run}}", &run)
 }
 

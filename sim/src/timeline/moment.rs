@@ -1,4 +1,7 @@
 //! The state of every process at one moment of a run, derived from the trace lines before it.
+//!
+//! The picture and the debugger pass the lines in order to `Moment::take`. A process is either a *node* or a *party*:
+//! a verifier, the sentinel, the actuator or the git gate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +31,7 @@ pub struct Process {
     pub life: Life,
     /// Whether it is paused.
     pub is_paused: bool,
-    /// The term in which it leads.
+    /// The term in which it leads. `None` if it does not lead.
     pub leads: Option<u64>,
     /// The latest term that it has shown.
     pub term: Option<u64>,
@@ -38,7 +41,7 @@ pub struct Process {
     pub applied: Option<u64>,
     /// Leaves in its journal.
     pub leaves: Option<u64>,
-    /// The beginning of its state's digest.
+    /// The beginning of its state's fingerprint.
     pub state: Option<String>,
     /// Milliseconds that its clock is ahead.
     pub clock_ahead_ms: i64,
@@ -74,13 +77,15 @@ impl Default for Moment {
 }
 
 impl Moment {
-    /// Moves on to the next line.
+    /// Updates the state with the next line of the trace.
     pub fn take(&mut self, line: &Line) {
         self.at_us = line.at_us;
         match &line.what {
             What::NodesResume => self.change_each(is_node, |it| it.is_paused = false),
             What::PartiesResume => self.change_each(|name| !is_node(name), |it| it.is_paused = false),
+            // The links between nodes are repaired.
             What::NodesHear => self.change_each(is_node, |it| it.deaf_to.retain(|from| !is_node(from))),
+            // Every link with a party at either end is repaired.
             What::PartiesHear => {
                 self.change_each(is_node, |it| it.deaf_to.retain(|from| is_node(from)));
                 self.change_each(|name| !is_node(name), |it| it.deaf_to.clear());
@@ -154,7 +159,7 @@ impl Process {
         }
     }
 
-    /// Clears what does not survive the end of a process.
+    /// Sets `life` when a process ends or starts again, and clears what does not survive a restart.
     fn end(&mut self, life: Life) {
         self.life = life;
         self.is_paused = false;

@@ -1,5 +1,9 @@
 //! Converts the lines of a trace into what a timeline shows: lanes, spans, marks and messages.
 //!
+//! A *lane* is the row of one process. A *span* is a state that lasts for a while, such as leading or being down.
+//! A *mark* is an event at one moment, and a *message* is a call between two lanes. Lane 0 belongs to the world itself,
+//! which causes the faults.
+//!
 //! This file knows no colours, sizes or formats. [`super::html`] and [`super::svg`] draw the same picture.
 
 use std::collections::BTreeMap;
@@ -36,10 +40,10 @@ pub struct Span {
     pub text: String,
 }
 
-/// How a mark looks.
+/// How a mark looks. The variants are ordered from the least to the most important.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Look {
-    /// Any other event.
+    /// An event that has no look of its own.
     Note,
     /// A fault begins or ends.
     Fault,
@@ -171,7 +175,7 @@ fn lanes(lines: &[Line]) -> Vec<String> {
     all.map(str::to_owned).collect()
 }
 
-/// By position: name and subject of each leaf.
+/// Returns the description of each leaf, by the leaf's position: the name of its event, followed by details.
 fn leaves(lines: &[Line]) -> BTreeMap<u64, String> {
     let described = |line: &Line| match &line.what {
         What::Leaf { position, word, about } => Some((*position, format!("{word}{about}"))),
@@ -217,8 +221,9 @@ impl Painter {
     fn add_mark(&mut self, line: &Line, lane: usize, leaves_before: u64) {
         let text = line.what.to_string();
         let (look, label, text) = match &line.what {
-            // Every node that applies the entry of this leaf gets a mark for the entry.
+            // A leaf gets no mark of its own. Each node gets a mark when it applies the entry that adds the leaf.
             What::Leaf { .. } => return,
+            // An entry that adds no leaf gets no mark.
             What::Applied { leaves, .. } if *leaves <= leaves_before => return,
             What::Applied { leaves, .. } => self.entry_mark(leaves_before, *leaves, &text),
             What::Failed { failure } => (Look::Failure, failed_invariant(failure).to_owned(), text),
@@ -231,11 +236,13 @@ impl Painter {
         self.picture.marks.push(Mark { lane, at_us: line.at_us, look, label, text });
     }
 
-    /// The mark of an applied entry, with the leaves that it added.
+    /// Returns look, label and text for the mark of an applied entry. The entry has grown the journal from `before` to
+    /// `after` leaves. The text is `applied`, followed by a list of those leaves.
     fn entry_mark(&self, before: u64, after: u64, applied: &str) -> (Look, String, String) {
-        let new: Vec<(u64, &str)> =
+        let added: Vec<(u64, &str)> =
             (before..after).filter_map(|at| Some((at, self.leaves.get(&at)?.as_str()))).collect();
-        let found = |word: &str| new.iter().find(|(_, leaf)| leaf.starts_with(word));
+        // The descriptions begin like "red_latched 1 of everything" and "committed marker 7".
+        let found = |word: &str| added.iter().find(|(_, leaf)| leaf.starts_with(word));
         let (look, label) = if let Some((_, leaf)) = found("red_latched") {
             let number = leaf.split(' ').nth(1).unwrap_or_default();
             (Look::Latch, format!("latch {number}"))
@@ -246,32 +253,32 @@ impl Painter {
             (Look::Leaf, (after - 1).to_string())
         };
         let mut text = applied.to_owned();
-        for (at, leaf) in new.iter().take(MAX_LEAVES_LISTED) {
+        for (at, leaf) in added.iter().take(MAX_LEAVES_LISTED) {
             text += &format!("\n{at} {leaf}");
         }
-        if new.len() > MAX_LEAVES_LISTED {
-            text += &format!("\nand {} more", new.len() - MAX_LEAVES_LISTED);
+        if added.len() > MAX_LEAVES_LISTED {
+            text += &format!("\nand {} more", added.len() - MAX_LEAVES_LISTED);
         }
         (look, label, text)
     }
 
     /// Ends the spans of states that are over, and begins new ones.
     fn update_spans(&mut self) {
-        let mut now = BTreeMap::new();
+        let mut current_states = BTreeMap::new();
         for (name, process) in &self.moment.processes {
             let lane = self.picture.lane(name);
-            now.extend(lasting_states(process).map(|(what, text)| ((lane, what), text)));
+            current_states.extend(lasting_states(process).map(|(what, text)| ((lane, what), text)));
         }
         if self.moment.message_ms > HEALTHY_MS {
             let text = format!("messages take up to {} ms", self.moment.message_ms);
-            now.insert((0, SpanKind::Trouble(Trouble::SlowNetwork)), text);
+            current_states.insert((0, SpanKind::Trouble(Trouble::SlowNetwork)), text);
         }
         let at_us = self.moment.at_us;
-        let ended = |key: &(usize, SpanKind), text: &str| now.get(key).is_none_or(|it| it != text);
+        let ended = |key: &(usize, SpanKind), text: &str| current_states.get(key).is_none_or(|it| it != text);
         for (key, (from_us, text)) in self.open_spans.extract_if(.., |key, (_, text)| ended(key, text)) {
             self.picture.spans.push(span(key, from_us, at_us, text));
         }
-        for (key, text) in now {
+        for (key, text) in current_states {
             self.open_spans.entry(key).or_insert((at_us, text));
         }
     }

@@ -1,4 +1,4 @@
-//! A debugger in the terminal: it steps through the lines of a trace and shows the state of each process.
+//! The debugger of `redlatch-trace step`. It steps through the lines of a trace and shows the state of each process.
 //!
 //! ```text
 //!   command ─▶ session (lines, current line, breakpoints) ─▶ text
@@ -34,6 +34,7 @@ pub struct Session {
     lines: Vec<Line>,
     /// Index of the current line, counted from 0.
     at: usize,
+    /// The kinds of lines and of leaves at which `continue` stops.
     breaks: BTreeSet<String>,
 }
 
@@ -51,7 +52,7 @@ impl Session {
         let output = match verb {
             "" | "next" | "n" => self.step(rest, usize::saturating_add),
             "back" | "b" => self.step(rest, usize::saturating_sub),
-            "go" | "g" => self.moment(rest).map(|at| self.go(at)),
+            "go" | "g" => self.line_index(rest).map(|at| self.go(at)),
             "break" => self.change_break(rest),
             "continue" | "c" => {
                 let next = self.find_later(|line| self.is_break(line));
@@ -84,6 +85,7 @@ impl Session {
         self.current_line()
     }
 
+    /// Moves by `count` lines. `to` gives the direction: it adds the count to the current index, or subtracts it.
     fn step(&mut self, count: &str, to: fn(usize, usize) -> usize) -> Result<String, String> {
         let count = match count {
             "" => 1,
@@ -92,12 +94,13 @@ impl Session {
         Ok(self.go(to(self.at, count)))
     }
 
-    /// The next line for which `is_meant` is true.
-    fn find_later(&self, is_meant: impl Fn(&Line) -> bool) -> Option<usize> {
+    /// Returns the index of the next line for which `is_wanted` is true.
+    fn find_later(&self, is_wanted: impl Fn(&Line) -> bool) -> Option<usize> {
         let mut later = (self.at + 1..).zip(self.lines.iter().skip(self.at + 1));
-        later.find(|(_, line)| is_meant(line)).map(|(at, _)| at)
+        later.find(|(_, line)| is_wanted(line)).map(|(at, _)| at)
     }
 
+    /// Sets the breakpoint for this kind, or removes it if it is already set.
     fn change_break(&mut self, kind: &str) -> Result<String, String> {
         let is_leaf = |line: &Line| matches!(&line.what, What::Leaf { word, .. } if word.0 == kind);
         if !kinds().iter().any(|it| it == kind) && !self.lines.iter().any(is_leaf) {
@@ -119,16 +122,16 @@ impl Session {
     }
 
     /// The index of a line, given by its number or by a time. A time means the last line up to then.
-    fn moment(&self, text: &str) -> Result<usize, String> {
+    fn line_index(&self, text: &str) -> Result<usize, String> {
         let wrong = || format!("not a line number or a time: {text} (examples: 14, 12.5s)");
-        let at = if let Some(seconds) = text.strip_suffix('s') {
+        let line_number = if let Some(seconds) = text.strip_suffix('s') {
             let seconds: f64 = seconds.parse().map_err(|_| wrong())?;
             let before = |line: &Line| line.at_us as f64 <= seconds * 1e6;
             self.lines.partition_point(before)
         } else {
             text.trim_start_matches('#').parse().map_err(|_| wrong())?
         };
-        Ok(at.clamp(1, self.lines.len().max(1)) - 1)
+        Ok(line_number.clamp(1, self.lines.len().max(1)) - 1)
     }
 
     /// The state of all processes after the line at `at`.
@@ -155,16 +158,17 @@ impl Session {
 
     fn diff(&self, moments: &str) -> Result<String, String> {
         let (first, second) = moments.split_once(' ').ok_or("diff needs two moments, as in: diff 5 12.5s")?;
-        let (first, second) = (self.moment(first)?, self.moment(second.trim())?);
+        let (first, second) = (self.line_index(first)?, self.line_index(second.trim())?);
         let (before, after) = (self.state(first), self.state(second));
         let mut output = format!("#{} and #{}\n", first + 1, second + 1);
         let names: BTreeSet<&String> = before.processes.keys().chain(after.processes.keys()).collect();
         for name in names {
-            let of = |moment: &Moment| moment.processes.get(name).map(properties).unwrap_or_default();
-            let (old, new) = (of(&before), of(&after));
+            let properties_at = |moment: &Moment| moment.processes.get(name).map(properties).unwrap_or_default();
+            let (old, new) = (properties_at(&before), properties_at(&after));
+            // A process that has not started yet has no properties, so take the names from the other moment.
             for (what, _) in if old.is_empty() { &new } else { &old } {
-                let value = |of: &[Property]| {
-                    let found = of.iter().find(|(name, _)| name == what);
+                let value = |list: &[Property]| {
+                    let found = list.iter().find(|(name, _)| name == what);
                     found.map_or(UNKNOWN_VALUE, |(_, value)| value.as_str()).to_owned()
                 };
                 let (old, new) = (value(&old), value(&new));

@@ -1,5 +1,8 @@
-//! Draws a part of a run as an SVG for documents. The picture has its own background, for light and dark
-//! pages.
+//! Draws a part of a run as an SVG for documents, for `redlatch-trace svg`. The picture has its own background, so it
+//! is readable on light and dark pages.
+//!
+//! Time runs from left to right, and each process has a *lane*. `picture.rs` explains spans and marks. The shapes in
+//! the lanes are drawn before their texts, and a text is left out if no space is free for it.
 
 use std::fmt::{self, Write};
 
@@ -13,9 +16,9 @@ const LANE_NAME_WIDTH: f64 = 84.0;
 const AXIS_HEIGHT: f64 = 30.0;
 const LANE_HEIGHT: f64 = 52.0;
 const MARGIN: f64 = 12.0;
-/// The text of faults, from the top of a lane.
+/// Vertical position of a fault's text, from the top of its lane.
 const FAULT_TEXT_Y: f64 = 13.0;
-/// The middle of the marks, from the top of a lane.
+/// Vertical position of a mark's centre, from the top of its lane.
 const MARK_Y: f64 = 25.0;
 /// The least space between two texts.
 const TEXT_GAP: f64 = 5.0;
@@ -53,9 +56,10 @@ pub fn draw(picture: &Picture, part: &Part) -> String {
 struct Drawing<'a> {
     picture: &'a Picture,
     part: &'a Part,
+    /// The numbers of the lanes that are shown, from the top down.
     lanes: Vec<usize>,
     svg: String,
-    /// Space that marks and texts use: the y of the text line, and the x of beginning and end.
+    /// The space that marks and texts already occupy. Each tuple has the y of a text line, the left x and the right x.
     used_space: Vec<(f64, f64, f64)>,
 }
 
@@ -81,7 +85,8 @@ impl Drawing<'_> {
         let calls = calls.filter(|it| part.calls.contains(&it.call) && is_visible(it.sent_us, it.heard_us));
         calls.for_each(|it| self.draw_message(it));
         marks.iter().for_each(|it| self.draw_mark(it));
-        // The most important text gets its place first.
+        // The marks are sorted by rising importance. Go backwards, so that the most important label gets its place
+        // first.
         marks.iter().rev().for_each(|it| self.write_label(it));
         terms.iter().for_each(|it| self.write_span_text(it, "in-term"));
         troubles.iter().for_each(|it| self.write_span_text(it, "fault-word"));
@@ -113,11 +118,12 @@ impl Drawing<'_> {
 
     fn draw_axis(&mut self, height: f64) {
         let span = (self.part.to_us - self.part.from_us).max(1);
+        // Space the lines by the smallest of 1, 2, 5, 10, 20, 50 … microseconds that does not give too many lines.
         let steps = (0..18).flat_map(|power| [1, 2, 5].map(|it| it * 10_u64.pow(power)));
         let mut fitting = steps.filter(|step| span / step <= AXIS_LINES_MAX);
         let step = fitting.next().unwrap_or(span);
-        let all = (self.part.from_us.div_ceil(step)..).map(|it| it * step);
-        for at_us in all.take_while(|it| *it <= self.part.to_us) {
+        let line_times = (self.part.from_us.div_ceil(step)..).map(|it| it * step);
+        for at_us in line_times.take_while(|it| *it <= self.part.to_us) {
             let (x, bottom) = (self.x_at(at_us), height - MARGIN);
             self.add_element(format_args!(r#"<path class="axis" d="M{x:.1} {}V{bottom}"/>"#, AXIS_HEIGHT - 5.0));
             let seconds = format!("{} s", at_us as f64 / 1e6);
@@ -212,12 +218,14 @@ impl Drawing<'_> {
         self.write_text(&mark.label, &class, (x, x + width(&mark.label)), y);
     }
 
-    /// Writes a text at the first free place between two positions. Returns whether there was one.
+    /// Writes a text at height `y`, at the first free place between `left` and `right`. Returns whether it has fitted.
     fn write_text(&mut self, text: &str, class: &str, (left, right): (f64, f64), y: f64) -> bool {
-        let mut line: Vec<_> = self.used_space.iter().filter(|it| it.0 == y).collect();
-        line.sort_by(|one, other| one.1.total_cmp(&other.1));
+        // Go through the occupied places at this height from left to right, and move the text past each that it
+        // touches.
+        let mut occupied: Vec<_> = self.used_space.iter().filter(|it| it.0 == y).collect();
+        occupied.sort_by(|one, other| one.1.total_cmp(&other.1));
         let (width, mut x) = (width(text), left);
-        for (_, from, to) in line {
+        for (_, from, to) in occupied {
             if *from < x + width + TEXT_GAP && to + TEXT_GAP > x {
                 x = to + TEXT_GAP;
             }
@@ -255,9 +263,10 @@ impl Drawing<'_> {
     }
 }
 
+/// The SVG path of a circle, made of two half arcs.
 fn circle(x: f64, y: f64, radius: f64) -> String {
-    let (left, wide) = (x - radius, 2.0 * radius);
-    format!("M{left:.1} {y}a{radius} {radius} 0 1 1 {wide} 0a{radius} {radius} 0 1 1 -{wide} 0")
+    let (left, diameter) = (x - radius, 2.0 * radius);
+    format!("M{left:.1} {y}a{radius} {radius} 0 1 1 {diameter} 0a{radius} {radius} 0 1 1 -{diameter} 0")
 }
 
 /// The approximate width of a text.

@@ -86,7 +86,8 @@ fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> String {
 }
 
 impl Arguments {
-    /// The options that a child process gets besides its seed or script.
+    /// Returns the command-line options that determine a run, apart from its seed or script. They are passed to child
+    /// processes, and printed in the command that repeats a run.
     pub(super) fn conditions(&self) -> Vec<String> {
         let mut conditions = Vec::new();
         let mut add_option = |name: &str, value: String| conditions.extend([name.to_owned(), value]);
@@ -124,7 +125,8 @@ pub(super) struct RunRequest {
 }
 
 impl RunRequest {
-    /// Draws the script or reads it from a file. Writes it to a file if `--record` is given.
+    /// Builds the request. If the scenario has a script, this generates it from the seed, or reads it for `--replay`.
+    /// With `--record` it also writes the script to a file.
     pub(super) fn from_arguments(arguments: &Arguments) -> Result<RunRequest, String> {
         let request = match &arguments.replay {
             Some(path) => RunRequest::replay_request(arguments, path)?,

@@ -1,16 +1,17 @@
-//! Starts a run in a child process and finds out why it failed.
+//! Runs one simulation in a child process, and finds out why it failed. `--seeds` and `--minimize` need this, because a
+//! process can run only one simulation.
 
 use std::io::{self, Write};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
-/// How a failed run begins the line with its cause.
+/// The prefix of the line in which a failed run prints its cause.
 pub(super) const CAUSE: &str = "cause: ";
-/// How Rust begins the message of a panic.
+/// The words that precede the source location in Rust's panic message.
 const PANIC: &str = "panicked at ";
 
 /// Starts this program again with these arguments, and with `input` on its standard input. Returns the cause
-/// if the run failed.
+/// if the run failed, and `None` if it passed.
 pub(super) fn run(arguments: &[String], input: &str) -> io::Result<Option<String>> {
     run_command(Command::new(std::env::current_exe()?).args(arguments), input)
 }
@@ -18,7 +19,8 @@ pub(super) fn run(arguments: &[String], input: &str) -> io::Result<Option<String
 fn run_command(command: &mut Command, input: &str) -> io::Result<Option<String>> {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let stdin = child.stdin.take();
-    // A pipe holds little. If this process wrote all input before it read any output, both could block.
+    // Write the input from a second thread. A pipe's buffer is small, so both processes could block if this process
+    // wrote all input before it read any output.
     let output = thread::scope(|scope| {
         scope.spawn(move || {
             // The write fails if the child exits early. The child's output then says why.
@@ -29,8 +31,8 @@ fn run_command(command: &mut Command, input: &str) -> io::Result<Option<String>>
     Ok((!output.status.success()).then(|| cause(&output)))
 }
 
-/// The cause that the run printed. Without one: the place of the panic, the last line of standard error, or
-/// the exit status.
+/// Returns the cause that the run has printed. If it printed no cause, falls back to the location of a panic, then to
+/// the last line of standard error, and then to the exit status.
 fn cause(output: &Output) -> String {
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let named_cause = stdout.lines().find_map(|line| line.strip_prefix(CAUSE));

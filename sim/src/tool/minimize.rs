@@ -1,4 +1,4 @@
-//! Finds the shortest script that still fails in the same way.
+//! `--minimize`: shortens a failing script as far as it still fails with the same cause.
 //!
 //! The search removes parts of the script, first halves and then ever smaller ones (Zeller's delta
 //! debugging). It plays each shorter script in its own process. In the end every remaining operation is
@@ -60,7 +60,8 @@ fn find_failure_cause(arguments: &Arguments, script: &Script) -> Option<String> 
     }
 }
 
-/// Removes operations as long as the rest still `fails`: first half of them at once, in the end one by one.
+/// Removes operations as long as the rest still `fails`, and returns that rest. Each pass tries to remove every chunk
+/// of `size` operations, and the next pass halves `size`. The search ends when no single operation can be removed.
 fn shorten(mut operations: Vec<Operation>, mut fails: impl FnMut(&[Operation]) -> bool) -> Vec<Operation> {
     let mut size = operations.len().div_ceil(2);
     loop {

@@ -1,4 +1,4 @@
-//! The command line of the simulator.
+//! The command line of the simulator. The right column names the module that carries out each option.
 //!
 //! ```text
 //!   --seed N        one run, in this process                                  one
@@ -7,7 +7,8 @@
 //!   --seeds A..B    each in its own process, --jobs at a time                 seeds ────┴▶ child: --seed, --replay
 //! ```
 //!
-//! Two runs in one process would differ. To make several runs, this program therefore starts itself again.
+//! A second run in the same process would differ from the same run in a fresh process. So for several runs, this
+//! program starts itself as a child process for each run.
 
 mod arguments;
 mod child;

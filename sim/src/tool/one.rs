@@ -1,4 +1,4 @@
-//! One run in this process, and its report.
+//! Runs one simulation in this process, for `--seed` or `--replay`, and prints its report.
 
 use std::process::ExitCode;
 
@@ -13,11 +13,11 @@ const TAIL_LINES: usize = 25;
 
 /// Runs the scenario and prints how it ended.
 pub(super) fn run(arguments: &Arguments, request: RunRequest) -> ExitCode {
-    let (seed, story) = (request.seed, request.scenario.name);
+    let (seed, scenario_name) = (request.seed, request.scenario.name);
     let steps = arguments.steps.map(|it| format!(" steps {it}"));
     let plant = arguments.plant.map(|it| format!(" plant {}", it.name));
     let (steps, plant) = (steps.unwrap_or_default(), plant.unwrap_or_default());
-    println!("seed {} scenario {story}{steps}{plant}", seed.0);
+    println!("seed {} scenario {scenario_name}{steps}{plant}", seed.0);
     let trace = if arguments.follow { Trace::shown() } else { Trace::default() };
     let report = run::run(seed, request.scenario, &request.options(arguments), trace);
     if let Some(path) = &arguments.trace
@@ -38,6 +38,7 @@ fn print_report(report: &Report, repeat_command: &str) -> ExitCode {
             println!("passed: {counts}");
             ExitCode::SUCCESS
         }
+        // `--until` has stopped the run on purpose.
         Err(Failure::Halted(_)) => {
             println!("{}", trace.tail(TAIL_LINES));
             ExitCode::SUCCESS

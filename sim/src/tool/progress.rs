@@ -1,4 +1,5 @@
-//! Shows progress: on a terminal in one line that is redrawn, elsewhere in a few plain lines.
+//! Shows the progress of `--seeds` and `--minimize` on standard error. A terminal gets one line that is redrawn. Any
+//! other output, such as a log, gets one plain line for each tenth of the work.
 
 use std::io::{IsTerminal, Write, stderr};
 
@@ -7,15 +8,15 @@ const WIDTH: usize = 30;
 /// The largest number of plain progress lines.
 const MAX_PLAIN_LINES: usize = 10;
 
-/// The progress that was shown.
+/// The display of progress, and how much it has printed so far.
 pub(super) struct Progress {
     is_terminal: bool,
-    /// Number of plain lines so far.
+    /// How many tenths of the work were done when the last plain line was printed.
     plain_lines: usize,
 }
 
 impl Progress {
-    /// Begins without progress.
+    /// Creates a display that has shown nothing yet.
     pub(super) fn new() -> Progress {
         Progress { is_terminal: stderr().is_terminal(), plain_lines: 0 }
     }
@@ -30,7 +31,7 @@ impl Progress {
         }
     }
 
-    /// Prints a line that stays.
+    /// Clears the progress line, and prints a permanent line on standard output.
     pub(super) fn say(&self, what: &str) {
         self.clear();
         println!("{what}");

@@ -1,4 +1,4 @@
-//! Runs many seeds, each in its own process, and prints a summary.
+//! `--seeds`: runs many seeds, each in its own process, and prints a summary.
 
 use std::io;
 use std::ops::Range;
@@ -11,10 +11,10 @@ use super::arguments::Arguments;
 use super::child;
 use super::progress::Progress;
 
-/// Clock ticks in a second. Linux uses this value for processes, whatever the kernel's own ticks are.
+/// The unit of processor times in `/proc`. Linux reports 100 ticks a second there, whatever the kernel's own tick rate.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A seed with the result of its child process: the cause if the run failed.
+/// A seed with the result of its child process: `Ok(None)` if the run passed, and otherwise the cause or an I/O error.
 type SeedResult = (u64, io::Result<Option<String>>);
 
 /// Runs all seeds and prints which of them failed.
@@ -67,7 +67,7 @@ impl Summary {
         self.passed + self.failed
     }
 
-    /// Counts a seed. Returns the report of a failure.
+    /// Counts a seed as passed or failed. Returns the text to print if it failed.
     fn count_result(
         &mut self,
         arguments: &Arguments,
@@ -102,8 +102,9 @@ fn processor_seconds() -> u64 {
     children_seconds(&stat).unwrap_or_default()
 }
 
-/// proc_pid_stat(5): after the name, which may contain anything, cutime and cstime are the 14th and 15th
-/// field.
+/// Returns the children's processor time in seconds, from the text of `/proc/self/stat`. See proc_pid_stat(5): cutime
+/// and cstime are the 14th and 15th field after the process name. That name may contain any character, so the count
+/// begins at the last `)`.
 fn children_seconds(stat: &str) -> Option<u64> {
     let (_, fields) = stat.rsplit_once(')')?;
     let ticks = fields.split_whitespace().skip(13).take(2);

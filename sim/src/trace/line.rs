@@ -37,8 +37,8 @@ impl fmt::Display for Line {
 pub fn read(text: &str) -> Result<Vec<Line>, NotATrace> {
     let mut lines: Vec<Line> = Vec::new();
     for (number, text) in (1..).zip(text.lines()) {
-        let before = lines.last().map_or(0, |it| it.at_us);
-        let line = read_line(text).filter(|it| it.at_us >= before);
+        let previous_us = lines.last().map_or(0, |it| it.at_us);
+        let line = read_line(text).filter(|it| it.at_us >= previous_us);
         lines.push(line.ok_or(NotATrace { number })?);
     }
     Ok(lines)

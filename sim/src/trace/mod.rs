@@ -1,13 +1,14 @@
 //! The trace of a run, with one line for each event. Equal seeds give equal traces, byte for byte.
 //!
-//! A trace contains simulated time and nothing of the machine that ran it: no wall clock, no address, and no
-//! order of a hash map.
+//! A trace uses simulated time, and does not depend on the machine that ran it: not on the wall clock, on an address,
+//! or on the order of a hash map.
 //!
 //! ```text
 //!        12345 n2 leads term 3          microseconds, process, event
 //! ```
 //!
-//! [`line::read`] parses a trace. An event that programs look for later is written as a [`What`].
+//! [`line::read`] parses a trace. An event is free text, but an event that the timeline must recognise later is
+//! written as a [`What`].
 
 pub mod line;
 pub mod what;
@@ -28,6 +29,7 @@ pub struct Trace(Arc<Mutex<Lines>>);
 struct Lines {
     text: String,
     count: u64,
+    /// Whether each new line is also printed, for `--follow`.
     is_shown: bool,
 }
 
@@ -40,7 +42,7 @@ pub enum Who {
     Node(u64),
     /// An agent.
     Client(u64),
-    /// The workload's own sentinel.
+    /// The workload's stand-in for the sentinel. The real sentinel is a `Party`.
     Sentinel,
     /// Any other process, by name.
     Party(&'static str),

@@ -4,8 +4,9 @@
 //!   What::Leads { term: 3 } ──to_string──▶ "leads term 3" ──What::read──▶ What::Leads { term: 3 }
 //! ```
 //!
-//! Each phrase is declared once, and serves for writing and for parsing. A text that matches no phrase
-//! becomes a [`What::Note`]. Every text can therefore be parsed and written back unchanged.
+//! A *phrase* is the text of one kind of event: a sequence of fixed words and fields. The macro `phrases!` declares
+//! each phrase once, and derives both the writing and the parsing from it. A text that matches no phrase becomes a
+//! [`What::Note`]. Every text can therefore be parsed and written back unchanged.
 
 use std::fmt;
 use std::str::FromStr;
@@ -34,13 +35,14 @@ trait Part: Sized {
     fn take(text: &mut &str) -> Option<Self>;
 }
 
-/// The rest of the line.
+/// A `String` field takes the whole rest of the line.
 impl Part for String {
     fn take(text: &mut &str) -> Option<String> {
         Some(std::mem::take(text).to_owned())
     }
 }
 
+/// Implements `Part` for types whose field is one word, up to the next space, comma or colon.
 macro_rules! one_word {
     ($($type:ty),*) => {$(
         impl Part for $type {
@@ -125,7 +127,7 @@ macro_rules! phrases {
 phrases! {
     /// The process starts.
     Starts ["starts"]
-    /// The process serves. `detail` names its boot or writer, if it has one.
+    /// The process has finished starting, and serves. `detail` is empty, or names the process's boot or writer.
     Runs { detail: String } ["runs", detail]
     /// The process exited by itself.
     Exits { reason: String } ["exits: ", reason]
@@ -159,9 +161,10 @@ phrases! {
     /// The node's disk stored the winner of an election.
     Follows { leader: Word, term: u64 } ["follows ", leader, " in term ", term]
     /// The node applied an entry. `leaves` is the size of its journal, and `state` the beginning of the
-    /// state's digest.
+    /// state's fingerprint.
     Applied { index: u64, leaves: u64, state: Word } ["applied ", index, " leaves ", leaves, " state ", state]
-    /// The node is the first to write the leaf at a position. `word` is the name of the event.
+    /// The node is the first to write the leaf at a position. `word` is the name of the leaf's event, and `about` adds
+    /// details.
     Leaf { position: u64, word: Word, about: String } ["writes leaf ", position, ": ", word, about]
     /// A call arrived, this many microseconds after it was sent.
     Hears { call: Word, from: Word, after_us: u64 } ["hears ", call, " of ", from, " after ", after_us, " us"]
@@ -174,7 +177,7 @@ phrases! {
 }
 
 impl What {
-    /// Messages of `sender` no longer arrive.
+    /// Returns the event that a process has stopped receiving the messages of `sender`.
     pub fn deaf(sender: impl fmt::Display) -> What {
         What::Deaf { to: Word(sender.to_string()) }
     }

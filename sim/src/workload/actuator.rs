@@ -1,12 +1,12 @@
-//! Stands in for the actuator in a world without one: it carries out the stop of every latch. The sentinel
-//! then acknowledges the end.
+//! Stands in for the actuator in a world without the real parties: it carries out the stop of every latch. It also
+//! signs the sentinel's acknowledgement that the stop is complete.
 //!
 //! ```text
 //!   latched ─▶ store an attempt ─▶ prepare ─▶ claim ─▶ finish ─▶ acknowledge
 //! ```
 //!
-//! It derives each command from the applied state and proposes it on the leader's own handle. It repeats
-//! commands that had no effect.
+//! It derives each command from the leader's applied state, and proposes it directly inside the leader, without the
+//! network. If a command had no effect, the state is unchanged, so the same step is tried again.
 
 use std::time::Duration;
 
@@ -58,7 +58,8 @@ fn next_command(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option
     }
 }
 
-/// The present attempt at a stop. `None` if its time or its epoch has ended.
+/// Returns the stored attempt at this latch's stop. `None` if there is no attempt, if the attempt has expired, or if
+/// its autonomy epoch has ended.
 fn current_attempt<'a>(state: &Authority, latch: &'a Latch) -> Option<&'a Attempt> {
     let attempt = latch.attempt.as_ref()?;
     let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;

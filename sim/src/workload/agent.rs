@@ -1,4 +1,7 @@
-//! Agents: they freeze and withdraw intents, ask for statuses and receipts, and record every answer.
+//! Simulated agents. They freeze and withdraw intents, and ask the nodes for statuses and receipts.
+//!
+//! They record every answer in the run's history. An accepted command is a *promise*: the invariants later check that
+//! the journal contains it. They also check that a refused command has had no effect. `key` is a command's event id.
 
 use std::time::Duration;
 
@@ -24,7 +27,7 @@ const READ_DEADLINE: Duration = Duration::from_secs(3);
 /// Pause before a receipt is verified again. A new roster can sign receipts before its own chain is complete.
 const VERIFY_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs one agent: mostly freezes, some questions, few withdrawals and receipts.
+/// Runs one agent. It mostly freezes intents, often asks for a status, and sometimes withdraws or asks for a receipt.
 pub(super) async fn run(load: Workload, agent: u64, plan: Plan) {
     let name = agent_name(agent);
     let mut cluster = ClusterClient::new(&load, Role::Client, &name);
@@ -50,8 +53,9 @@ pub(super) async fn run(load: Workload, agent: u64, plan: Plan) {
 
 /// The calls of one agent.
 impl Workload {
-    /// Asks one node, or any node, for a status and records the answer. Returns state time and the answer, if
-    /// one came.
+    /// Asks for a status and records the answer. With `node`, it asks that node about `intent`. Otherwise it asks any
+    /// node, and ignores `intent`. Returns the state time and whether the scope is stopped, or `None` without an
+    /// answer.
     pub async fn ask_status(
         &self,
         nodes: &Nodes,
@@ -92,7 +96,7 @@ impl Workload {
         }
     }
 
-    /// Freezes one intent and records the answer.
+    /// Tries once to freeze a landing, and records the answer. Returns the intent if the journal has accepted it.
     pub async fn freeze(&self, nodes: &Nodes, agent: u64, rng: &mut Rng) -> Option<IntentDigest> {
         let (now, _) = self.ask_status(nodes, None, None, rng.digest()).await?;
         let key = EventId(rng.digest());
@@ -214,7 +218,8 @@ impl Workload {
         self.stage.history().receipts.push(seen);
     }
 
-    /// Records the answer to an agent's command. Returns what the answer promises, if anything.
+    /// Records the answer to an agent's command: accepted, without effect, or unknown. If the command was accepted,
+    /// `promised` converts the answer into a promise, which is also returned.
     fn record_answer(
         &self,
         agent: u64,
@@ -271,7 +276,7 @@ fn nothing_happened(error: &CallError) -> bool {
     matches!(error, CallError::Unavailable(_) | CallError::Limit(_) | CallError::Denied(_) | CallError::Invalid(_))
 }
 
-/// How a client repeats a command after a lost answer. All ways of the product are drawn.
+/// Chooses at random how the client retries a command after a lost answer, among all ways that the product offers.
 fn draw_retry(agent: u64, key: EventId, rng: &mut Rng) -> Retry {
     let subject = agent_name(agent).parse().ok();
     match (rng.below(4), subject) {

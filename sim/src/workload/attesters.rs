@@ -1,6 +1,9 @@
-//! Runners and a reviewer under an evidence rule: the real loop and the real count of cases, with simulated programs.
+//! The *attesters* of the scenario `evidence`: runners that measure an agent's track record and run a release's gates,
+//! and a reviewer of the release. They use the product's job loop and its *ledger*, which counts cases from the
+//! journal's leaves. Only the programs are simulated.
 //!
-//! Before each true receipt, a runner sends one for another candidate and one for other files.
+//! Before each correct receipt for a gate, a runner sends two wrong receipts that the journal must refuse. The first
+//! names another candidate, and the second names other files.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -69,7 +72,7 @@ impl Worker for Attester {
 }
 
 impl Attester {
-    /// Aborting the task kills the process.
+    /// Starts the process of a runner, or of a reviewer if `kind` is `Agent`. Aborting the task kills the process.
     pub(super) fn start(load: &Workload, name: &str, kind: ActorKind, rng: &mut Rng) -> JoinHandle<()> {
         let attester = Arc::new(Attester {
             load: load.clone(),
@@ -84,6 +87,7 @@ impl Attester {
         })
     }
 
+    /// Returns the acts to submit for a job, in order. The last act is the correct result.
     fn acts(&self, job: EvidenceJob) -> Vec<EvidenceActV1> {
         let (digest, files) = (manifest().digest(), manifest().file_digests());
         match job {
@@ -109,7 +113,7 @@ impl Attester {
         }
     }
 
-    /// The ledger, with the leaves that the leader has.
+    /// Adds the leader's new leaves to the ledger, and returns the ledger.
     fn caught_up(&self) -> MutexGuard<'_, Ledger> {
         let mut ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, raft)) = leader_of(self.load.seats.iter()) {
@@ -121,7 +125,8 @@ impl Attester {
         ledger
     }
 
-    /// A runner repeats its last reading for ever, as if the network delayed it. That must cause no second stop.
+    /// Reports an agent's errors to the sentinel, if this attester is a runner. The runner keeps repeating its last
+    /// reading, like a message that the network has delayed. The repeats must not cause a second stop.
     async fn report_errors(&self) {
         let mut sentinel = sentinel_client(&self.load.stage, role(self.kind), &self.name);
         let mut last = None;
@@ -138,6 +143,7 @@ impl Attester {
         }
     }
 
+    /// Returns the signal's reading for the first agent that must be demoted. `None` if no agent must be demoted.
     fn reading(&self) -> Option<v1::Reading> {
         let ledger = self.caught_up();
         let state = &ledger.state.authority;

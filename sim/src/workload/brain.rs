@@ -1,4 +1,8 @@
-//! The brain's real runtime over simulated disks, and its callers. A snapshot has no content, and a record is a number.
+//! The workload of the scenario `brain`: the real runtime of the brain's service over simulated disks, and its callers.
+//!
+//! The service keeps several *brains*, each with records and a snapshot. An *ingest* builds the next snapshot, and
+//! the *generation* numbers the snapshots. Here a snapshot has no content, a checkpoint stores only its generation, and
+//! a record is just a number.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -95,6 +99,7 @@ impl BrainHost {
     }
 }
 
+/// Runs one caller. It writes a record to a random brain, reads from that brain, and sometimes asks for a refresh.
 async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
     loop {
         sleep(Duration::from_millis(rng.below(1_000))).await;
@@ -115,7 +120,8 @@ async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
     }
 }
 
-/// Subjects ask for ingests. Then one subject tries to cancel every open job, also those of the service and of others.
+/// The subject `ann`, and sometimes `bob`, asks for an ingest. Then `ann` tries to cancel every open job, including the
+/// jobs of `bob` and of the service itself. The cancelled jobs are recorded for the invariants.
 async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
     let host = runtime.backend();
     loop {

@@ -1,4 +1,5 @@
-//! Agents ask for refunds that must run only once, and a person approves them without looking for a repeat.
+//! The workload of the scenario `repeated_calls`. Agents ask for a guarded call, a refund, that must run only once. A
+//! person approves every frozen call without checking for repeats, so only the journal can prevent a second run.
 
 use redlatch_types::records::{
     ActionPayload, CALLS, CallArgumentV1, CallPayload, CallV1, ExternalResource, ProposalV1, RepeatRule, RollbackPlan,
@@ -11,12 +12,12 @@ use super::people::is_undecided;
 use crate::organism::{REPOSITORY, parse_name};
 use crate::seed::Rng;
 
-/// How long a refund forbids its repeat. No run takes as long.
+/// For this long after a refund, the same refund is refused. No simulated run lasts that long.
 const ONCE_WITHIN_SECONDS: u64 = 3_600;
 
 impl Workload {
-    /// An agent asks for the refund of an order. Each call has a resource of its own, so only the rule about repeats
-    /// can refuse it.
+    /// Has an agent freeze the refund of an order. With `is_again`, the agent explicitly asks for a second run. Each
+    /// call has a resource of its own, so calls never conflict, and only the rule about repeats can refuse a call.
     pub(crate) async fn ask_for_refund(
         self,
         agent: u64,

@@ -1,7 +1,10 @@
-//! Parties that never look for a stop, like agents that use the library without its checks. Each one sends whatever its
-//! work needs next, so only the journal can refuse.
+//! The *careless* parties of the drill in `drill.rs`: agents, persons, a runner, the coordinator and executors that
+//! never check for a stop, like agents that use the library without its checks. Each party sends whatever its work
+//! needs next, so only the journal can refuse stopped work.
 //!
-//! Each move follows from the present state. All signatures are real. This file sends nothing.
+//! A *move* is the next command of one party, with a name for its kind, such as `land commit`. The drill uses that name
+//! to aim its REDs. Each move is derived from the present state, and its signatures are real. This file only builds
+//! moves, and sends nothing. A function that builds a move returns `None` if the party has nothing to do.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Governance, Intent, IntentStage, TransactionStage};
@@ -24,20 +27,23 @@ use crate::organism::{GATE, Organism, PERSONS, REPOSITORY, agent_name, parse_nam
 use crate::policies::{RUNNER, passed_receipt};
 use crate::seed::Rng;
 
-/// The realm of calls and releases, and its gate.
+/// The realm of calls and releases.
 const REALM: &str = "ops";
+/// The executor of that realm.
 const EFFECTOR: &str = "effector";
-/// The agent of every mission, the one that lands outside missions, and the one that calls and proposes missions.
+/// The agent of every mission.
 pub(super) const PRINCIPAL: &str = "agent-1";
+/// The agent that lands changes outside missions.
 const LANDER: &str = "agent-5";
+/// The agent that asks for calls and proposes missions.
 const CALLER: &str = "agent-6";
-/// Approves everything but resets. Another person answers about missions.
+/// The person who approves intents. A random person approves resets instead, and another person answers about missions.
 const APPROVER: &str = PERSONS[1];
 
-/// A command, with its kind in words.
+/// The name of a kind of move, and the command.
 pub(super) type Move = (String, RawCommand);
 
-/// The parties at one state.
+/// All careless parties, looking at one state of the journal.
 pub(super) struct Careless<'a> {
     pub(super) organism: &'a Organism,
     pub(super) state: &'a Authority,
@@ -45,7 +51,8 @@ pub(super) struct Careless<'a> {
     pub(super) rng: &'a mut Rng,
 }
 
-/// A branch that needs the check. Releases come from `main`, and `topic` is free at times.
+/// The branch with this name, among the branches that need the check. Releases come from `main`. The branch `topic` is
+/// protected at some times, and *free* (unprotected) at others.
 fn branch(name: &str) -> GitRef {
     GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}{name}")) }
 }
@@ -67,7 +74,8 @@ impl<'a> Careless<'a> {
         }
     }
 
-    /// The change that every workload needs first: the effector's realm, and then the check.
+    /// Returns the next change that must be made before the work can begin. The first change adds the effector's realm,
+    /// and the second adds the check. `None` if both are done.
     pub(super) fn preparation(&self) -> Option<ActionPayload> {
         if self.governance.repositories.is_empty() {
             let added = RepositoryPayload {
@@ -112,13 +120,15 @@ impl<'a> Careless<'a> {
         }
     }
 
-    /// The landing of the open release's commit.
+    /// Returns the landing that has put the commit of the open release on `main`. `None` if no release is open.
     pub(super) fn released_landing(&self) -> Option<&'a SovereignActionIntentV1> {
         let commit = &self.state.open_candidate()?.manifest.commit;
         let mut landings = self.landings_on(&branch("main")).into_iter();
         landings.rfind(|it| it.payload.land().is_some_and(|it| it.new == *commit))
     }
 
+    /// Returns an amendment that switches between no list of protected branches, and a list that leaves out `topic`.
+    /// The amendment also requires the check.
     fn toggle_protection(&self) -> ActionPayload {
         amend_constitution(self.governance, |it| {
             let protected = ["main", "work", "new/"].map(|it| branch(it).reference);
@@ -138,7 +148,8 @@ impl<'a> Careless<'a> {
         Some((kind, self.organism.propose_change(self.state, payload, self.rng)))
     }
 
-    /// The intents that can go on. A claim outlasts its epoch.
+    /// Returns the intents that can still advance. An unclaimed intent must belong to the current autonomy epoch. A
+    /// claimed intent still needs its outcome, even after its epoch has ended.
     fn open_intents(&self) -> Vec<(&'a IntentDigest, &'a Intent)> {
         let is_open = |it: &Intent| {
             let is_current = it.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
@@ -151,6 +162,7 @@ impl<'a> Careless<'a> {
         intents.filter(|(_, it)| is_open(it)).collect()
     }
 
+    /// Returns how far the intent's effect has come. `None` if the intent is not committed.
     fn effect_of(&self, intent: &Intent) -> Option<&'a EffectStage> {
         let IntentStage::InTransaction(id) = &intent.stage else {
             return None;
@@ -161,13 +173,14 @@ impl<'a> Careless<'a> {
         }
     }
 
-    /// `None` while an intent on the resource is open.
+    /// Returns `Some` if the resource has no open intent. Callers use `?` to skip their move while the resource is
+    /// busy.
     fn check_idle(&self, resource: &ResourceRef) -> Option<()> {
         let mut open = self.open_intents().into_iter();
         open.all(|(_, it)| it.intent.payload.resource() != *resource).then_some(())
     }
 
-    /// The landings that have moved a branch, also those that were undone. The latest one comes last.
+    /// Returns the landings that have moved a branch, oldest first. It includes landings that were undone later.
     fn landings_on(&self, branch: &GitRef) -> Vec<&'a SovereignActionIntentV1> {
         let mut landed = Vec::from_iter(self.state.intents.values().filter(|it| {
             it.intent.payload.land().is_some_and(|it| it.resource == *branch)
@@ -177,14 +190,16 @@ impl<'a> Careless<'a> {
         landed.into_iter().map(|it| &it.intent).collect()
     }
 
-    /// The commit that a branch has in the repository, also if the journal keeps no head for it.
+    /// Returns the commit at which a branch is. If the journal keeps no head for the branch, that is the commit of its
+    /// last landing. Empty if the branch does not exist.
     fn head(&self, branch: &GitRef) -> Bytes {
         let landed = || Some(&self.landings_on(branch).pop()?.payload.land()?.new);
         let head = self.state.head_of(branch).or_else(landed);
         head.cloned().unwrap_or_default()
     }
 
-    /// A person, the coordinator or the executor takes an intent one step further.
+    /// Picks a random open intent of a wanted class, and returns its next step. A person, the coordinator or the
+    /// executor takes that step.
     pub(super) fn advance_intent(&mut self, is_wanted: fn(ActionClass) -> bool) -> Option<Move> {
         let (organism, state) = (self.organism, self.state);
         let mut open = self.open_intents();
@@ -201,6 +216,7 @@ impl<'a> Careless<'a> {
                 };
                 let claim = build_claim(&resource, *id, marker.marker);
                 match (&intent.executor_subject_id_optional, effect) {
+                    // An intent without an executor changes the organism itself.
                     (None, _) => ("activate", RawCommand::Activate(*id)),
                     (Some(by), EffectStage::Unclaimed) => ("claim", organism.claim_as(by.as_str(), &claim)),
                     (Some(by), _) => {
@@ -213,6 +229,8 @@ impl<'a> Careless<'a> {
         Some((format!("{} {step}", intent.action), command))
     }
 
+    /// Returns the next step towards the decision on a frozen intent, with the step's name. If a person must decide,
+    /// the steps are: ask for a challenge, approve, and authorize.
     fn decide(&mut self, digest: IntentDigest, intent: &SovereignActionIntentV1) -> Option<(&'static str, RawCommand)> {
         let (organism, state) = (self.organism, self.state);
         if intent.required_authority_variant != AuthorityVariant::Human {
@@ -226,11 +244,11 @@ impl<'a> Careless<'a> {
             ActionClass::ResetFrozen => self.rng.one_of(&PERSONS)?,
             _ => APPROVER,
         };
-        let asked = state
+        let challenge = state
             .challenges
             .iter()
             .find(|(_, it)| it.binding.intent_digest == digest && it.approver_subject_id.as_str() == person);
-        Some(match asked {
+        Some(match challenge {
             Some((id, _)) => {
                 let approval = Box::new(organism.approve(state, *id)?);
                 ("approve", RawCommand::RecordApproval(approval))
@@ -239,7 +257,7 @@ impl<'a> Careless<'a> {
         })
     }
 
-    /// The gate moves a ref back.
+    /// The gate reports that it has carried out an open order for a rollback.
     fn roll_back(&mut self) -> Option<Move> {
         let mut rollbacks = self.state.rollbacks.values();
         let order = &rollbacks.find(|it| it.answer.is_none())?.order;
@@ -267,7 +285,8 @@ impl<'a> Careless<'a> {
         (signed, Bytes(payload))
     }
 
-    /// Proposes an effect. Persons decide, unless the agent still has its grant for landings.
+    /// An agent proposes an effect, after `change` has adjusted the proposal. A landing uses the agent's grant if that
+    /// grant still allows landings. Persons decide everything else.
     fn propose(&mut self, agent: &str, payload: ActionPayload, change: impl FnOnce(&mut ProposalV1)) -> Option<Move> {
         let (resource, is_landing) = (payload.resource(), payload.land().is_some());
         self.check_idle(&resource)?;
@@ -291,8 +310,8 @@ impl<'a> Careless<'a> {
         Some((format!("{kind} freeze"), RawCommand::FreezeIntent(signed, bytes)))
     }
 
-    /// The head of an effector's resource.
-    fn value(&self, resource: &ExternalResource) -> Bytes {
+    /// The head of an effector's resource. Empty if the resource has none yet.
+    fn external_head(&self, resource: &ExternalResource) -> Bytes {
         let id = ResourceRef::External(resource.clone()).id();
         let known = self.state.resources.get(&id);
         known.and_then(|it| it.head.clone()).unwrap_or_default()
@@ -306,11 +325,12 @@ impl<'a> Careless<'a> {
             arguments: Vec::new(),
             inputs: Vec::new(),
         };
-        let payload = CallPayload::new(resource.clone(), self.value(&resource), call);
+        let payload = CallPayload::new(resource.clone(), self.external_head(&resource), call);
         self.propose(CALLER, ActionPayload::Call(Box::new(payload)), |_| {})
     }
 
-    /// Lands on `main`, on `topic`, or on a new branch that begins at `topic`. `main` rests during its release.
+    /// Lands on `main`, on `topic`, or on a new branch that begins at `topic`. Nothing lands on `main` while a release
+    /// is open.
     fn land(&mut self) -> Option<Move> {
         let topic = branch("topic");
         let base = BaseV1 { head: self.head(&topic), reference: topic.reference.clone() };
@@ -321,14 +341,16 @@ impl<'a> Careless<'a> {
         };
         let (old, is_new) = (self.head(&resource), resource.reference.as_str().contains("new/"));
         let known = self.state.resources.get(&resource.id());
-        // The agent tries the same commit until the ref has moved.
-        let commit = (resource.clone(), known.map(|it| it.store_version), old.clone());
-        let new = Bytes(Digest::of(&commit.to_canonical()).0[..20].to_vec());
+        // Derive the commit id from the branch's state, so that the agent tries the same commit until the ref has
+        // moved.
+        let branch_state = (resource.clone(), known.map(|it| it.store_version), old.clone());
+        let new = Bytes(Digest::of(&branch_state.to_canonical()).0[..20].to_vec());
         let base = (is_new && old.0.is_empty()).then_some(base);
         self.check_and_land(LANDER, LandPayload { resource, old, new }, base, None)
     }
 
-    /// Requests the check of a landing, or proposes the landing with whatever result the journal has.
+    /// Requests the check of a landing if the journal has no job for it. Once the job has a result, proposes the
+    /// landing with that result, whatever it says.
     fn check_and_land(
         &mut self,
         agent: &str,
@@ -353,17 +375,18 @@ impl<'a> Careless<'a> {
         })
     }
 
+    /// The runner reports that a random open check has passed.
     fn run_check(&mut self) -> Option<Move> {
         let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
         let job = self.rng.one_of(&jobs)?;
-        let asked = CheckJobV1 {
+        let check_job = CheckJobV1 {
             request: job.request.clone(),
             check: check(),
             url_optional: None,
             blocks: Vec::new(),
             requested_optional: None,
         };
-        let receipt = check_receipt(self.organism, &asked, job.request_id, Candidate::Good);
+        let receipt = check_receipt(self.organism, &check_job, job.request_id, Candidate::Good);
         named("check", RawCommand::ReportCheck(receipt))
     }
 
@@ -372,6 +395,7 @@ impl<'a> Careless<'a> {
         named(kind, RawCommand::Mission(signed, bytes))
     }
 
+    /// Returns the next move of the first live mission, or proposes a new mission if none is live.
     fn work_on_mission(&mut self) -> Option<Move> {
         let missions = self.state.missions.as_ref();
         let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
@@ -379,16 +403,17 @@ impl<'a> Careless<'a> {
         };
         let command = |head, act| MissionCommandV1 { mission: number, head, act };
         let agent = mission.agent.as_str();
-        // A mission with an odd number gives up at its reset step, which it must prove all the same.
+        // A mission with an odd number gives up at its reset step. It must still prove that step afterwards.
         let is_at_reset = mission.current_contract().is_some_and(|it| it.phase == StepPhase::Reset);
-        let fails = is_at_reset && mission.closing.is_none() && number.0 % 2 == 1;
-        if fails || self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
+        let gives_up_at_reset = is_at_reset && mission.closing.is_none() && number.0 % 2 == 1;
+        // A mission also gives up now and then if a rollback has undone the commit of its release.
+        if gives_up_at_reset || self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
             let give_up = MissionActV1::GiveUp(Text::lossy("simulated"));
             return self.act("give up", agent, &command(mission.head, give_up));
         }
         match self.state.mission_next_act(number)? {
             NextAct::Run | NextAct::Clean => {
-                let (kind, by, id, act) = match self.run(mission)? {
+                let (kind, by, id, act) = match self.next_run_report(mission)? {
                     Ok(act) => act,
                     Err(land) => return self.check_and_land(agent, land, None, Some(number)),
                 };
@@ -410,14 +435,16 @@ impl<'a> Careless<'a> {
         }
     }
 
-    /// Two of three missions release one of the last two commits of `main`. The others land on a free
-    /// ref, and have readbacks, branches and a run.
+    /// Proposes the mission with this number. Two of three missions are releases of one of the last two commits of
+    /// `main`. Every third mission lands on an unprotected ref, and has branches, a run, and *readbacks*: steps that a
+    /// runner proves by reading their result.
     fn draft(&mut self, mission: MissionNumber) -> Option<Move> {
         let landings = self.landings_on(&branch("main"));
-        let last = &landings[landings.len().saturating_sub(2)..];
-        let brief = match mission.0 % 3 != 1 {
+        let last_two = &landings[landings.len().saturating_sub(2)..];
+        let is_release = mission.0 % 3 != 1;
+        let brief = match is_release {
             true => {
-                let landing = self.rng.one_of(last)?;
+                let landing = self.rng.one_of(last_two)?;
                 let mut manifest = manifest();
                 (manifest.terms.branch, manifest.terms.realm) = (branch("main"), parse_name(REALM));
                 manifest.commit = landing.payload.land()?.new.clone();
@@ -425,6 +452,8 @@ impl<'a> Careless<'a> {
                 manifest.brief(parse_name(PRINCIPAL), None)
             }
             false => {
+                // Take a brief with one run. Put the first three steps of the usual brief before it, and the usual
+                // reset step after it.
                 let mut brief = runs::brief(1);
                 let proven_steps = mission_acts::brief(mission).steps.into_iter().take(3);
                 brief.steps.splice(..0, proven_steps);
@@ -436,10 +465,12 @@ impl<'a> Careless<'a> {
         self.act("draft", CALLER, &MissionCommandV1 { mission, head, act })
     }
 
-    /// The next report about a run: its kind, its signer, the run and the act. `Err` has the landing that is due.
-    fn run(&mut self, mission: &Mission) -> Option<Result<Report, LandPayload>> {
+    /// Returns the next report about a run of the mission. `Err` is no failure: it means that the run needs its check
+    /// or its landing next, and contains that landing.
+    fn next_run_report(&mut self, mission: &Mission) -> Option<Result<Report, LandPayload>> {
         let run = mission.open_run();
         let executing = run.filter(|it| it.phase == RunPhase::Executing);
+        // First report the removal of a checkout, unless its run is still executing.
         if let Some((id, worker)) = mission.work.uncleaned.first_key_value()
             && executing.is_none_or(|it| it.id != *id)
         {
@@ -464,7 +495,8 @@ impl<'a> Careless<'a> {
         Some(Ok((kind, by, run.id, act)))
     }
 
-    /// The next gate, the review, or the next promotion.
+    /// Returns the next move of the open release. Each release gate passes, then the reviewer approves, and then the
+    /// agent proposes the promotion to each channel.
     fn release(&mut self) -> Option<Move> {
         let candidate = self.state.open_candidate()?;
         let (mission, manifest) = (candidate.mission, &candidate.manifest);
@@ -487,7 +519,7 @@ impl<'a> Careless<'a> {
                 let mut channels = ReleaseChannel::ALL.iter();
                 let channel = channels.find(|it| !candidate.promoted.contains_key(it))?;
                 let resource = manifest.terms.resource(*channel);
-                let (old, new) = (self.value(&resource), manifest.head());
+                let (old, new) = (self.external_head(&resource), manifest.head());
                 let payload = ActionPayload::ReleasePromote(SwapPayload { resource, old, new });
                 return self.propose(PRINCIPAL, payload, |it| {
                     it.mission_id_optional = Some(mission.id());
@@ -499,4 +531,5 @@ impl<'a> Careless<'a> {
     }
 }
 
+/// A report about a run: the kind of move, the signer's name, the run's id, and the act.
 type Report = (&'static str, String, Digest, RunActV1);

@@ -1,6 +1,7 @@
 //! Named checks: the runner's real loop with a simulated sandbox, and an agent that asks for checks.
 //!
-//! The first byte of a commit says how its check ends.
+//! No program runs. The first byte of a commit's id is a `Candidate`, which says how the commit's check ends. This file
+//! also has the helpers with which other workloads freeze a changed proposal and submit commands.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +38,7 @@ use crate::trace::Who;
 pub(crate) const RUN_TIME: Duration = Duration::from_secs(4);
 /// Pause of the agent between two calls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Beginning of the branches that need the check.
+/// The prefix of the branches that need the check.
 pub(super) const CHECKED: &str = "refs/heads/checked/";
 
 /// How the check of a commit ends.
@@ -54,7 +55,7 @@ pub enum Candidate {
 }
 
 impl Candidate {
-    /// The landing of such a commit on a new branch.
+    /// Returns a landing on a new branch, of a random commit whose check ends in this way.
     pub fn landing(self, rng: &mut Rng) -> LandPayload {
         let id = rng.digest();
         LandPayload {
@@ -112,7 +113,7 @@ pub(super) fn check_receipt(
     })
 }
 
-/// Counts a run that is dropped before its end.
+/// A guard that counts a check as ended early if its task is dropped. Setting the field to `None` disarms the guard.
 struct Unfinished<'a>(Option<&'a Workload>);
 
 impl Drop for Unfinished<'_> {
@@ -148,7 +149,7 @@ impl Workload {
         check
     }
 
-    /// People decide the check.
+    /// Has people add the check to the constitution, and waits until it is in force.
     pub async fn require_check(&self, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
             Some(it) if it.constitution.checks.is_empty() => {
@@ -165,6 +166,8 @@ impl Workload {
         spawn(Pull::new(Arc::new(self.clone()), 1, instance, &Diagnostics::default()).run())
     }
 
+    /// Runs the check whose request has this index key in the journal, and reports its receipt. Returns whether the
+    /// check has passed.
     async fn run_check(&self, key: Vec<u8>) -> Result<bool, String> {
         let nodes = self.nodes(Role::Runner, RUNNER, None);
         let text = nodes.receipt_for(At::IndexKey(key), RequiredSigners::Nodes, SUBMIT_DEADLINE).await;
@@ -265,7 +268,7 @@ impl Workload {
         }
     }
 
-    /// Lets a proposal expect the versions of the blocks in force.
+    /// Sets the proposal's expected versions of blocks to the versions that are in force.
     pub(super) fn expect_block_versions(&self, proposal: &mut ProposalV1) {
         let versions = |it: &Authority| Some(it.governance.as_ref()?.constitution.versions_for(&proposal.payload));
         if let Some((boundary, contract)) = self.read_state(versions) {
@@ -274,7 +277,8 @@ impl Workload {
         }
     }
 
-    /// Builds a command from state time and an event id, and repeats it until the journal answers.
+    /// Submits a command as an agent, and repeats the same bytes until the journal answers. `command` builds it from
+    /// the state time and a new event id.
     pub(super) async fn submit_as(
         &self,
         agent: u64,

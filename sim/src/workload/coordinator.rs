@@ -1,8 +1,9 @@
-//! Stands in for the coordinator and the gate: it drives intents to their marker and claims their effects.
+//! Stands in for the coordinator and the gate in a world without the real parties: it drives intents to their marker
+//! and claims their effects.
 //!
 //! The product's coordinator runs inside the leader, because no role may send its steps from outside. This
-//! one proposes there too. It signs for all parties that a decision needs: the sentinel's GREEN, and the votes
-//! of three verifiers or a person's approval.
+//! stand-in also proposes inside the leader. It signs for all parties that a decision needs: the sentinel's GREEN, and
+//! the votes of three verifiers or a person's approval.
 
 use std::time::Duration;
 
@@ -30,12 +31,13 @@ const STEP_DEADLINE: Duration = Duration::from_secs(5);
 pub(super) async fn run(load: Workload, plan: Plan) {
     let mut rng = load.rng("coordinator");
     let mut gate = ClusterClient::new(&load, Role::Gate, GATE);
+    // The index in `frozen` of the oldest intent that was not tried yet.
     let mut tried = 0;
     while load.is_running() {
         sleep(Duration::from_millis(rng.between(1, plan.pause_ms))).await;
         let frozen = load.frozen();
         tried += count_void_intents(&load, frozen.get(tried..).unwrap_or_default());
-        // Mostly the oldest intent that was not tried, and sometimes one that was.
+        // Mostly take the oldest untried intent. Sometimes try an earlier intent again.
         let earlier = usize::try_from(rng.below(tried as u64 + 1)).unwrap_or_default();
         let at = if rng.percent(80) { tried } else { earlier };
         let Some((_, intent)) = frozen.get(at) else {
@@ -56,8 +58,8 @@ impl Workload {
     }
 }
 
-/// How many of these intents, counted from the first, are from an autonomy epoch that has ended. They can no
-/// longer be decided.
+/// Counts the intents at the start of this list whose autonomy epoch has ended. They can no longer be decided, so the
+/// caller skips them.
 fn count_void_intents(load: &Workload, frozen: &[(u64, IntentDigest)]) -> usize {
     let count = |state: &Authority| {
         let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
@@ -104,7 +106,8 @@ async fn leave_time_for_a_red(rng: &mut Rng) {
     sleep(Duration::from_millis(rng.below(60))).await;
 }
 
-/// Proposes one step on the present leader. Returns the result and the position of its leaf.
+/// Proposes one step on the present leader, without retries. Returns the result and the position of its leaf, or `None`
+/// if the step was refused or got no answer.
 async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Accepted, Option<u64>)> {
     let (_, raft) = leader_of(load.seats.iter())?;
     let proposed = raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;

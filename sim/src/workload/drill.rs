@@ -1,10 +1,15 @@
-//! A drill: an officer raises REDs in the middle of the work of [`Careless`] parties, and persons reset them.
+//! The workload of the scenario `all_workloads`. An officer raises REDs in the middle of the work of [`Careless`]
+//! parties, and persons reset the stops. This *drill* is unrelated to the product's drill on a scratch branch.
+//!
+//! A *move* is one command of a party, and a *turn* is one chance to make a move. An *aim* tells the officer which REDs
+//! to raise directly before or after one kind of move. Each round of the drill goes like this:
 //!
 //! ```text
 //!   random moves ─▶ RED, the move that it aims at, RED ─▶ random moves under the stop ─▶ reset ─▶ …
 //! ```
 //!
-//! The officer uses each of [`AIMS`] once, as soon as the seed offers its kind of move. Other REDs have random scopes.
+//! The officer uses each of [`AIMS`] once, as soon as its kind of move comes up at random. In some rounds, the officer
+//! also raises the REDs of a random aim around an unrelated move.
 
 use std::time::Duration;
 
@@ -27,7 +32,8 @@ use crate::world::World;
 
 /// A kind of move, the scopes of the REDs directly before it, and of those directly after it.
 ///
-/// `mission` is the live mission, and `intent` is a prepared one. `rollback` undoes the landing of the open release.
+/// Spaces separate the scopes. Three words have a special meaning: `mission` is the latest mission, and `intent` is a
+/// prepared intent. `rollback` stops the landing of the open release's commit, and orders its rollback.
 type Aim = (&'static str, &'static str, &'static str);
 
 const AIMS: [Aim; 37] = [
@@ -70,25 +76,25 @@ const AIMS: [Aim; 37] = [
     ("release_promote claim", "repository:ops", ""),
 ];
 
-/// In how many of a hundred rounds the REDs of any aim meet any move.
+/// The percentage of rounds in which a move without an aim gets the REDs of a random aim.
 const RANDOM_PERCENT: u64 = 20;
 /// How many turns the parties get under a complete stop, before the reset is proposed.
 const TURNS: u64 = 15;
-/// After one of this many resets the operator changes the organism.
+/// The operator changes the organism once in this many rounds, after the round's reset.
 const RESETS_PER_CHANGE: u64 = 4;
-/// A change has this many steps after its freeze.
+/// Number of turns that such a change gets after its freeze.
 const CHANGE_STEPS: u64 = 6;
 const TURN_PAUSE: Duration = Duration::from_millis(5);
-/// The further pause between two turns while a stop is not complete.
+/// An additional pause between two turns while a stop is not complete.
 const STOP_PAUSE: Duration = Duration::from_millis(80);
 
 struct Drill {
     load: Workload,
     outbox: Outbox,
     rng: Rng,
-    /// The aims that are left.
+    /// The aims that are not used yet.
     aims: Vec<Aim>,
-    /// The kind of the move that the last RED has met.
+    /// The kind of the move around which the last REDs were raised. Cleared before the reset.
     raced: String,
 }
 
@@ -117,11 +123,14 @@ impl Drill {
         let (load, rng) = (self.load.clone(), self.rng.clone());
         let prepare = |state: &Authority| {
             let change = careless(&load, state, &mut rng.clone()).map(|it| it.preparation());
+            // The outer `None` means that the genesis is not applied yet, and the inner that nothing is left to
+            // prepare.
             change.map_or(NextStep::Wait, |it| it.map_or(NextStep::Done, NextStep::Change))
         };
         load.change_until_done(prepare, &mut self.rng).await;
         for round in 1.. {
             self.work_until_red().await;
+            // The parties keep working while the stops are carried out, and for some turns afterwards.
             while self.holds(|it| it.pending_latches().next().is_some()) {
                 self.turn(|it| it.any_move()).await;
                 sleep(STOP_PAUSE).await;
@@ -130,6 +139,7 @@ impl Drill {
                 self.turn(|it| it.any_move()).await;
             }
             self.raced.clear();
+            // `grounds` has the stops that persons have not reset yet.
             while self.holds(|it| !it.grounds.is_empty()) {
                 self.turn(|it| it.reset().or_else(|| govern(it))).await;
             }
@@ -150,7 +160,7 @@ impl Drill {
         while self.holds(|it| it.missions.iter().any(|it| !it.live.is_empty())) {
             self.turn(|it| it.any_move()).await;
         }
-        // Every scenario ends with a proposal of this agent.
+        // Restore this agent's grant, because `settle` ends the scenario with a proposal of this agent.
         let restore = |state: &Authority| {
             let grant = state.governance.as_ref().and_then(|it| find_grant(it, PRINCIPAL));
             grant.map_or(NextStep::Wait, |it| restoration(it, LANDS))
@@ -159,15 +169,17 @@ impl Drill {
         load.count("drills");
     }
 
-    /// True also while no node leads.
+    /// Whether the condition holds in the leader's state. Also true while no node leads, so that the caller keeps
+    /// waiting.
     fn holds(&self, condition: fn(&Authority) -> bool) -> bool {
         self.load.read_state(|it| Some(condition(it))) != Some(false)
     }
 
-    /// A move that the officer still aims at waits for its own round.
+    /// Sends the move that `choose` picks. It skips a move for whose kind an aim is still unused, to save that move for
+    /// the aim's own round. The exception is the kind around which this round's REDs were raised.
     async fn turn(&mut self, choose: fn(&mut Careless<'_>) -> Option<Move>) {
         if let Some((kind, command)) = self.choose(choose).await
-            && (kind == self.raced || self.aims.iter().all(|it| it.0 != kind))
+            && (kind == self.raced || self.aims.iter().all(|(aimed_kind, ..)| *aimed_kind != kind))
         {
             self.send(&kind, command).await;
         }
@@ -185,6 +197,7 @@ impl Drill {
         self.load.count(answer.map_or("refused", |_| "accepted"));
     }
 
+    /// Sends random moves, until at least one RED has been raised directly before or after a move.
     async fn work_until_red(&mut self) {
         let (mut reds, is_random) = (0, self.rng.percent(RANDOM_PERCENT));
         while reds == 0 {
@@ -194,6 +207,7 @@ impl Drill {
             let (_, before, after) = match self.aims.iter().position(|it| it.0 == kind) {
                 Some(aim) => self.aims.remove(aim),
                 None if is_random => self.rng.one_of(&AIMS).unwrap_or_default(),
+                // The default aim has no scopes, so the move is sent without a RED.
                 None => Aim::default(),
             };
             reds += self.raise(before).await;
@@ -203,7 +217,8 @@ impl Drill {
         }
     }
 
-    /// Returns how many of the REDs were possible.
+    /// Raises one RED for each word of `scopes`, and waits for its latch. A word is skipped if its target, such as a
+    /// mission, does not exist at this moment. Returns the number of REDs that were raised.
     async fn raise(&mut self, scopes: &str) -> u64 {
         let mut raised = 0;
         for word in scopes.split_whitespace() {
@@ -229,7 +244,8 @@ fn careless<'a>(load: &'a Workload, state: &'a Authority, rng: &'a mut Rng) -> O
     Some(Careless { organism: &load.stage.organism, state, governance: state.governance.as_ref()?, rng })
 }
 
-/// The scope for a word of an aim, and the rollback plan if the RED undoes a landing.
+/// Returns the scope for a word of an aim, and the rollback plan if the RED undoes a landing. `None` if the state has
+/// nothing that the word could name.
 fn scope(word: &str, parties: &Careless<'_>) -> Option<(RedScope, Option<Digest>)> {
     let state = parties.state;
     let scope = match word {

@@ -1,4 +1,8 @@
-//! What people and an agent do under an evidence rule. They also try each step too early.
+//! The steps of the scenario `evidence`: what people and an agent do under an evidence rule. They also try each step
+//! too early, and expect the journal to refuse it.
+//!
+//! The *story* has three parts: `earn`, `lose` and `release`. To *measure* the agent means that runners count its cases
+//! and report the result. The runners are in `attesters.rs`.
 
 use redlatch_base::Role;
 use redlatch_base::world::sleep;
@@ -20,7 +24,8 @@ use crate::seed::Rng;
 /// The agent that is measured, and that proposes the release.
 const AGENT: u64 = 2;
 const SECOND_RUNNER: &str = "second-runner";
-/// Three cases without an error have a bound of 63%. One error in four actions has 75%.
+/// The track record that the agent needs. The upper bound of its error rate must stay below 70%. Three cases without an
+/// error give a bound of 63%, which passes. One error in four actions gives 75%, which fails.
 const SPEC: MetricSpecV1 =
     MetricSpecV1 { cases_min: 3, approvals_min: 3, error_ppm_max: 700_000, reversal_seconds: 0, ..MetricSpecV1::AGENT };
 
@@ -33,7 +38,7 @@ pub(crate) enum Surprise {
     NotRefused(Refusal, Option<Refusal>),
 }
 
-/// One part of the story. Each step continues with the next leader.
+/// Runs one part of the story. If the leader is killed during a step, the step continues with the next leader.
 pub(crate) struct Story {
     load: Workload,
     rng: Rng,
@@ -44,7 +49,9 @@ impl Story {
         Story { load: load.clone(), rng: load.rng(part) }
     }
 
-    /// From A1 to A3: not without a measurement, not with one commit on two branches, and not on one runner's word.
+    /// Takes the agent from A1 to A3. On the way, the journal must refuse the promotion three times: without a
+    /// measurement, when one of three landings only repeats a commit on another branch, and when only one runner has
+    /// reported.
     pub(crate) async fn earn(mut self) -> Result<(), Surprise> {
         self.set_rule().await;
         self.try_promotion().await?;
@@ -61,12 +68,15 @@ impl Story {
         self.try_promotion().await?;
         Attester::start(&self.load, SECOND_RUNNER, ActorKind::Runner, &mut self.rng);
         self.wait_for_reports(2).await;
+        // While nothing is stopped, the goal `Reset` only promotes agents back to their earlier tiers.
         let promote = |it: &Authority| Goal::Reset.next_step(&self.load.stage.organism, it);
         self.load.change_until_done(promote, &mut self.rng).await;
         Ok(())
     }
 
-    /// The agent lands alone, and a person marks that as wrong. After the stop it gets A2 back, and no more.
+    /// The agent lands without persons, and the landing is marked as wrong, which causes a stop. After the reset,
+    /// people can restore the agent's grant to A2. The journal must refuse both a restoration and a new promotion to
+    /// A3.
     pub(crate) async fn lose(mut self) -> Result<(), Surprise> {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
         self.record(EvidenceActV1::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
@@ -82,13 +92,14 @@ impl Story {
         self.try_promotion().await
     }
 
-    /// To canary and stable: not before the review, not with another digest, and not in the other order.
+    /// Publishes a release to canary and then to stable. On the way, the journal must refuse a promotion before the
+    /// review, a promotion with another digest, and the promotion to stable before canary.
     pub(crate) async fn release(mut self) -> Result<(), Surprise> {
         let manifest = manifest();
         let brief = manifest.brief(parse_name(&agent_name(AGENT)), None);
         self.load.act(AGENT, 0, MissionActV1::New(Box::new(brief)), &mut self.rng).await;
         self.work_on_mission(|it| it.open_candidate().is_some()).await;
-        let [canary, stable, other] = [
+        let [canary, stable, wrong_digest] = [
             (ReleaseChannel::Canary, manifest.head()),
             (ReleaseChannel::Stable, manifest.head()),
             (ReleaseChannel::Canary, Bytes(vec![1; 32])),
@@ -102,7 +113,7 @@ impl Story {
         expect_refusal(self.propose(&canary).await, Refusal::NotProven)?;
         Attester::start(&self.load, &agent_name(REVIEWER), ActorKind::Agent, &mut self.rng);
         self.load.wait_for(|it| it.open_candidate()?.check_passed().ok()).await;
-        expect_refusal(self.propose(&other).await, Refusal::CandidateMismatch)?;
+        expect_refusal(self.propose(&wrong_digest).await, Refusal::CandidateMismatch)?;
         expect_refusal(self.propose(&stable).await, Refusal::NotProven)?;
         for promotion in [canary, stable] {
             let channel = promotion.resource().id();
@@ -158,11 +169,13 @@ impl Story {
         answer.map_err(Surprise::Refused)
     }
 
+    /// Proposes the agent's promotion, and expects the refusal `NotMeasured`.
     async fn try_promotion(&mut self) -> Result<(), Surprise> {
         let organism = self.load.stage.organism.clone();
         self.try_change(|it| Goal::Reset.next_step(&organism, it), Refusal::NotMeasured).await
     }
 
+    /// Proposes the change that `step` returns, and expects the journal to refuse it for the reason `expected`.
     async fn try_change(&mut self, step: impl Fn(&Authority) -> NextStep, expected: Refusal) -> Result<(), Surprise> {
         let (load, rng) = (&self.load, &mut self.rng);
         let propose = |state: &Authority| match step(state) {
@@ -219,6 +232,7 @@ impl Story {
         self.load.freeze_changed(AGENT, change, &mut self.rng).await
     }
 
+    /// Sends the next acts of the release's mission until `is_done` returns true.
     async fn work_on_mission(&mut self, is_done: impl Fn(&Authority) -> bool) {
         let (load, rng) = (&self.load, &mut self.rng);
         while !load.wait_for(|it| Some(is_done(it))).await {

@@ -1,5 +1,7 @@
-//! Sessions that work on missions. Several sessions of the same agents work at the same time, as after an agent
-//! has lost its context. Of two commands with the same head, the journal must accept one.
+//! Sessions that work on missions. A *session* is a loop that reads the state and sends the next act of a mission.
+//!
+//! Several sessions of the same agents work at the same time, as happens after an agent has lost its context. So two
+//! commands can name the same head, the number of the mission's last event. The journal must accept only one of them.
 
 use std::time::Duration;
 
@@ -19,7 +21,8 @@ use crate::world::World;
 const SESSIONS: u64 = 2;
 /// The longest pause of a session between two acts, in milliseconds.
 const ACT_PAUSE_MS: u64 = 800;
-/// At this age the stop path is tested again. A mission makes no step while the last test is too old.
+/// When the last proof of the stop path is this old, a new proof is submitted. A mission cannot advance while the last
+/// proof is too old.
 const PROOF_AGE_MS: u64 = PROOF_TEST_AGE_MS_MAX / 2;
 
 impl Workload {
@@ -58,6 +61,7 @@ async fn work(load: Workload, session: u64, missions: u64) {
     }
 }
 
+/// Stands in for the sentinel's test pulses: it submits a new proof of the stop path before the last proof expires.
 pub(super) async fn keep_stop_path_proven(load: Workload) {
     let is_proven = |state: &Authority| {
         let age = state.stop_path_age_ms(state.clock.state_time)?;

@@ -1,11 +1,13 @@
-//! The load of a run: agents that freeze, withdraw and ask; a coordinator that drives intents to their
-//! marker; a gate that claims effects; and a sentinel with its REDs. In worlds with all real processes, only
-//! the agents run.
+//! The workload of a run: simulated clients that give the nodes something to do. Scenarios call it `load`.
+//!
+//! The basic workload has agents that freeze and withdraw intents and ask for statuses. It also has stand-ins for the
+//! coordinator, the gate and the sentinel. If a scenario runs the real verifiers, sentinel, actuator and gate, it does
+//! not start these stand-ins. The other modules add the clients for particular scenarios.
 //!
 //! ```text
 //!   agent ─ Submit, Status, Receipt ─▶ any node          over the simulated network, as signed commands
 //!   sentinel ─ LatchRed ─▶ every node, until latched
-//!   coordinator ─ propose ─▶ the leader's own handle      authorize ▸ prepare ▸ commit
+//!   coordinator ─ propose ─▶ directly inside the leader   authorize ▸ prepare ▸ commit
 //! ```
 //!
 //! Each answer goes to [`crate::oracle`] as soon as it arrives.
@@ -90,7 +92,7 @@ impl fmt::Display for Counts {
     }
 }
 
-/// What the processes outside the cluster share. Clones share it too.
+/// The state that all simulated clients share. Clones refer to the same state.
 #[derive(Clone)]
 pub struct Workload {
     stage: Stage,
@@ -123,7 +125,7 @@ struct Inner {
 }
 
 impl Workload {
-    /// Starts all processes.
+    /// Starts the basic workload: the agents, and the stand-ins for coordinator, gate and sentinel.
     pub fn start(world: &World, plan: Plan) -> Workload {
         let load = Workload::idle(world);
         world.spawn(activate(load.clone()));
@@ -133,7 +135,7 @@ impl Workload {
         load
     }
 
-    /// Starts the agents. In a world with all parties they are enough, because the other processes are real.
+    /// Starts the agents. A world with the real parties needs no other part of the basic workload.
     pub fn agents(&self, world: &World, plan: Plan) {
         for agent in 1..=AGENTS {
             world.spawn(agent::run(self.clone(), agent, plan));
@@ -166,8 +168,8 @@ impl Workload {
         inner.reds_waiting + inner.ordered.len()
     }
 
-    /// Starts a sentinel that stops what [`Workload::order`] names. Do not combine it with a plan that has
-    /// REDs: each sentinel has its own chain.
+    /// Starts a stand-in for the sentinel that signs a RED for each call of [`Workload::order`]. Do not combine it with
+    /// a plan that has REDs, because the two stand-ins would each sign their own chain of REDs.
     pub fn start_ordered_reds(&self, world: &World) {
         world.spawn(sentinel::raise_ordered_reds(self.clone()));
     }
@@ -182,12 +184,13 @@ impl Workload {
         self.lock().misbehaved.clone()
     }
 
-    /// Intents that are frozen and not withdrawn.
+    /// Intents that are frozen and not withdrawn, each with the number of the agent that proposed it.
     pub fn frozen(&self) -> Vec<(u64, IntentDigest)> {
         self.lock().frozen.clone()
     }
 
-    /// A client of the cluster, or of one node, that knows the newest roster.
+    /// Returns a client with this role and name, for the nodes of the newest roster. With `only`, the client calls only
+    /// that node.
     pub fn nodes(&self, role: Role, name: &str, only: Option<u64>) -> Nodes {
         let organism = &self.stage.organism;
         let roster = self.newest_roster();
@@ -214,7 +217,7 @@ impl Workload {
         *self.lock().counts.0.entry(what).or_default() += 1;
     }
 
-    /// Records an answer that no honest node gives.
+    /// Records the error if it is an answer that no honest node gives. `settle` then fails the run.
     fn report_misbehaviour(&self, error: &CallError) {
         let impossible = matches!(error, CallError::Misbehaved { .. } | CallError::Denied(_) | CallError::Invalid(_));
         if impossible {
@@ -227,6 +230,7 @@ impl Workload {
     }
 }
 
+/// Names an intent in the trace, by the first 12 characters of its digest. `None` means everything.
 fn short(intent: Option<IntentDigest>) -> String {
     intent.map_or_else(|| "everything".into(), |digest| digest.to_string()[..12].into())
 }

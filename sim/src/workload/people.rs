@@ -1,14 +1,17 @@
-//! People who change the organism. They take each change from its proposal to its effect, and continue until
-//! their goal is reached.
+//! Simulated *people*: an operator and a person who change the organism. They take each change from its proposal to its
+//! effect, and continue until their *goal*, a wanted state of the organism, is reached.
+//!
+//! The *basis* of a decision is what it rests on: votes, receipts or a person's approval. In a world without the real
+//! parties, people build the decision themselves (the upper path). With the real parties, they only send the basis to
+//! the leader (the lower path), because the leader has to ask the real sentinel for its GREEN.
 //!
 //! ```text
 //!   next step ─▶ propose ─▶ basis ─┬─▶ decide ─▶ prepare ─▶ commit ─────────────────────┬─▶ activate, or claim and report
 //!                                  └─▶ send it to the leader, whose coordinator does that ┘
 //! ```
 //!
-//! Like the coordinator, they propose on the leader's own handle. They repeat the same bytes until the
-//! journal answers, because a repeated command gets the first answer. In a world with a sentinel, the leader
-//! has to ask the sentinel.
+//! Like the coordinator, people propose commands directly inside the leader. They repeat the same bytes until the
+//! journal answers. That is safe, because a repeated command gets its first answer again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +69,7 @@ impl Workload {
         inner.goals_set - inner.counts.of(GOALS_REACHED)
     }
 
-    /// Changes the organism until nothing is left to do.
+    /// Asks `next_step` for the next change, and carries that change out, until `next_step` returns `Done`.
     pub(super) async fn change_until_done(&self, next_step: impl Fn(&Authority) -> NextStep, rng: &mut Rng) {
         loop {
             let leader = self.confirmed_leader().await;
@@ -76,7 +79,7 @@ impl Workload {
                 Some(NextStep::Key(confirmed)) if self.stage.parties.get().is_none() => {
                     self.propose_until_answered(*confirmed).await.map(|_| ())
                 }
-                // Another process acts first: the real verifiers confirm their key themselves.
+                // Wait for a leader or for another process. Real verifiers confirm their key themselves.
                 Some(NextStep::Key(_) | NextStep::Wait) | None => None,
             };
             if changed.is_none() {
@@ -117,7 +120,7 @@ impl Workload {
         }
     }
 
-    /// Freezes the next change towards a goal. `None` if there is none, or if the journal refuses it.
+    /// Freezes the next change towards a goal. `None` if no change is due, or if the journal refuses it.
     pub(super) async fn freeze_change(&self, goal: Goal, rng: &mut Rng) -> Option<IntentDigest> {
         let organism = &self.stage.organism;
         let step = self.read_state(|state| Some(goal.next_step(organism, state)))?;
@@ -137,8 +140,8 @@ impl Workload {
         }
     }
 
-    /// The leader, with a state that is no older than this call. A deposed leader could wrongly report that
-    /// nothing is left to do.
+    /// Returns the leader, once it has confirmed that its state is no older than this call. Without that, the stale
+    /// state of a deposed leader could wrongly show that nothing is left to do.
     async fn confirmed_leader(&self) -> Option<Raft> {
         let (_, raft) = leader_of(self.seats.iter())?;
         raft.read_point(STEP_DEADLINE).await.ok()?;
@@ -156,7 +159,7 @@ impl Workload {
         }
     }
 
-    /// Makes one proposal and everything that it needs. `None` if a step was refused.
+    /// Freezes a change, decides it and puts it into effect. `None` if a step was refused.
     pub(super) async fn try_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<()> {
         let intent = self.propose_change(payload, rng).await?;
         self.carry_out(intent, rng).await
@@ -195,8 +198,8 @@ impl Workload {
         }
     }
 
-    /// Has the journal record the approval of a person, from the feature level on at which it does. `None` if the
-    /// journal refuses it.
+    /// Has the journal record a person's approval. Does nothing for another basis, or at a feature level at which the
+    /// journal records no approvals. `None` if the journal refuses the approval.
     pub(super) async fn record_approval(&self, basis: &Basis) -> Option<()> {
         let Basis::Approval(approval) = basis else {
             return Some(());
@@ -231,8 +234,10 @@ impl Workload {
         }
     }
 
-    /// Submits the basis of a decision until the marker is written. `None` if that takes too long: once the
-    /// sentinel has withheld its GREEN, it does not change its mind.
+    /// Sends the basis of a decision to the leader until the marker is written. Returns the transaction and the marker.
+    ///
+    /// Gives up with `None` if the basis is refused, or after `CHANGE_TIMEOUT`. The timeout is needed because a
+    /// sentinel that has withheld its GREEN for an intent never changes its mind.
     async fn submit_basis(&self, intent: IntentDigest, basis: Basis) -> Option<(TransactionId, MarkerNumber)> {
         let nodes = self.nodes(Role::Client, PERSON, None);
         let support = support(intent, &basis);
@@ -254,8 +259,9 @@ impl Workload {
         None
     }
 
-    /// Puts a committed intent into effect. Activation does that for a change of the organism. The gate lands
-    /// changes, in a world with a gate. All other effects are claimed and reported here.
+    /// Puts a committed intent into effect. A change of the organism is activated. Calls and promoted manifests are
+    /// left to the effectors, and a landing to the real gate if it runs. This function claims and reports any other
+    /// effect.
     async fn take_effect(&self, intent: IntentDigest, transaction: TransactionId, marker: MarkerNumber) -> Option<()> {
         let organism = &self.stage.organism;
         let frozen = self.read_state(|state| Some(state.intents.get(&intent)?.intent.clone()))?;
@@ -336,7 +342,7 @@ async fn work_on_goal(load: Workload, goal: Goal, mut rng: Rng) {
     load.count(GOALS_REACHED);
 }
 
-/// How a basis is sent to the leader. `None` if the leader asks for it itself.
+/// Converts a basis into the message for the leader. `None` for votes, which the leader collects itself.
 fn support(intent: IntentDigest, basis: &Basis) -> Option<Support> {
     match basis {
         Basis::Approval(approval) => Some(Support::Approval(approval.to_canonical())),
@@ -359,7 +365,7 @@ fn marker(state: &Authority, intent: &IntentDigest) -> Option<(TransactionId, Ma
     }
 }
 
-/// Whether an intent waits for its decision.
+/// Returns `Some` if the intent is frozen and still waits for its decision.
 pub(super) fn is_undecided(state: &Authority, intent: &IntentDigest) -> Option<()> {
     (state.intents.get(intent)?.stage == IntentStage::Frozen).then_some(())
 }

@@ -1,5 +1,5 @@
-//! Persons who do not agree. They approve, decline, change their mind, give two answers at the same time, and
-//! answer after the decision.
+//! The workload of the scenarios `persons_disagree` and `owners`: persons who do not agree. They approve, decline,
+//! change their mind, give two answers at the same time, and answer after the decision.
 //!
 //! ```text
 //!   propose a change ─▶ try to decide, again and again ─▶ approved or declined ─▶ the next change
@@ -35,7 +35,7 @@ const APPROVALS: u64 = 2;
 const ANSWER_PAUSE_MS: u64 = 800;
 /// The longest pause between two attempts to decide.
 const DECISION_PAUSE_MS: u64 = 1_500;
-/// The person whose only scope is the organism.
+/// The person whose only scope is the organism, and who therefore may not answer about calls.
 const OUTSIDER: &str = PERSONS[1];
 /// The person who owns the resources that begin with [`OWNED`].
 const OWNER: &str = PERSONS[2];
@@ -48,7 +48,7 @@ impl Workload {
         self.start_answers(world);
     }
 
-    /// Starts persons with different scopes and duties, who answer one call after another.
+    /// Starts persons who answer one call after another. One person owns some of the calls, and one lacks their scope.
     pub fn start_owners(&self, world: &World) {
         world.spawn(call_and_decide(self.clone()));
         self.start_answers(world);
@@ -60,8 +60,8 @@ impl Workload {
         }
     }
 
-    /// A person's answer to a change. `None` if the journal asks the person nothing, because the change has
-    /// ended.
+    /// Has a person ask for a challenge about a change, and answer it at random. `None` if the journal refuses the
+    /// answer, or issues no challenge, for example because the change has ended.
     async fn answer(&self, person: &str, intent: IntentDigest, rng: &mut Rng) -> Option<()> {
         let organism = &self.stage.organism;
         let question = self.read_state(|state| Some(organism.ask_challenge(state, person, intent, rng)))?;
@@ -104,7 +104,7 @@ impl Workload {
     /// Tries to decide a change until it has ended.
     async fn decide_when_possible(&self, intent: IntentDigest, rng: &mut Rng) {
         let organism = &self.stage.organism;
-        // An unknown answer, while no node leads, is no end.
+        // While no node leads, `read_state` returns `None`. The change may still be open then, so keep trying.
         let is_open = |state: &Authority| Some(is_undecided(state, &intent).is_some());
         while self.is_running() && self.read_state(is_open) != Some(false) {
             sleep(Duration::from_millis(rng.below(DECISION_PAUSE_MS))).await;
@@ -141,7 +141,7 @@ async fn propose_and_decide(load: Workload) {
     }
 }
 
-/// Like [`propose_and_decide`], for calls with and without an owner in turn.
+/// Like [`propose_and_decide`], but for calls. It alternates between calls with and without an owner.
 async fn call_and_decide(load: Workload) {
     let mut rng = load.rng("calls");
     super::activate(load.clone()).await;
@@ -158,7 +158,8 @@ async fn call_and_decide(load: Workload) {
     }
 }
 
-/// The next step until the organism has its [`OUTSIDER`] and its [`OWNER`].
+/// Returns the next change that sets the scenario up. The first change takes the repository's scope from [`OUTSIDER`],
+/// and the second adds the rule for [`OWNER`].
 fn divide_duties(state: &Authority) -> NextStep {
     let Some(governance) = &state.governance else {
         return NextStep::Wait;
@@ -178,7 +179,7 @@ fn divide_duties(state: &Authority) -> NextStep {
     NextStep::Change(amend_constitution(governance, |it| it.set_owner_rules(&[rule])))
 }
 
-/// Answers changes in any order.
+/// Runs one person, who keeps answering a random open change.
 async fn answer_changes(load: Workload, person: &'static str) {
     let mut rng = load.rng(person);
     while load.is_running() {

@@ -1,7 +1,11 @@
 //! The parties of the landing queue: agents, the gate's service, and a person who approves reviews.
 //!
-//! The service follows the steps that the nodes list, with the commits of [`crate::builds`]. [`crate::gate`] pushes
-//! the committed landings. The parties also try what the journal must refuse, and the invariants judge the answers.
+//! The nodes list each open request with its next step. The service *carries* the requests: it takes those steps, with
+//! the simulated commits of [`crate::builds`]. [`crate::gate`] pushes the committed landings. An *exact* request lands
+//! its own commit, without a rebase.
+//!
+//! The parties also send commands that the journal must refuse. They ignore the answers, because an invariant reports
+//! any such command that was accepted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the service waits for a decision before it asks for a new intent.
 const DECISION_WAIT: Duration = Duration::from_secs(15);
 
-/// The open requests. Empty if no leader answers.
+/// Returns the open requests, each with its next step. Empty if no leader answers. The gate's service sets
+/// `is_carrying`.
 async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(Entry, Step)> {
     let answer = nodes
         .queue(
@@ -54,7 +59,9 @@ impl Workload {
         self.request_commit(agent, head, rng).await
     }
 
-    /// Like [`Workload::request_landing`], for this head.
+    /// An agent asks to rebase and land the commit `head`. With `None`, it asks for the exact first commit of the
+    /// branch.
+    /// Returns the request's id.
     pub(crate) async fn request_commit(
         &self,
         agent: u64,
@@ -81,7 +88,7 @@ impl Workload {
         self.act_on_queue(PERSON, QueueActV1::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
     }
 
-    /// The person enrols another agent. An approval survives that change.
+    /// The person enrols another agent. This changes the organism, but does not void the approval of a review.
     pub(crate) async fn enrol_another_agent(self) {
         let mut rng = self.rng("another agent");
         let agent = members::client(&self.stage.organism, 0, 1);
@@ -104,8 +111,8 @@ impl Workload {
                 let is_exact = entry.request.method == LandingMethod::Exact;
                 let act = match step {
                     Step::List(above) => {
-                        let own = own_work(&entry.request.land.new, above.as_ref());
-                        QueueActV1::List(entry.id, above, own)
+                        let contents_above_parent = own_work(&entry.request.land.new, above.as_ref());
+                        QueueActV1::List(entry.id, above, contents_above_parent)
                     }
                     Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
                     Step::BuildChild(onto, _, parent) => {
@@ -128,7 +135,10 @@ impl Workload {
         }
     }
 
-    /// The true build. Before that of an exact request, the gate reports another commit, and the agent builds too.
+    /// Builds the request on top of `onto`, and returns the act that reports this build.
+    ///
+    /// For an exact request, it first sends two reports that the journal must refuse. The gate reports a different
+    /// commit, and the agent reports the build in the gate's place.
     async fn build_entry(&self, entry: &Entry, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueActV1 {
         let report = |result| QueueActV1::Build(entry.id, BuildV1 { onto: onto.clone(), result });
         let request = entry.requested();
@@ -164,7 +174,7 @@ impl Workload {
         }
     }
 
-    /// A hostile leader proposes a decision without asking the verifiers.
+    /// Acts as a hostile leader: proposes the persons' decision without the verifiers' confirmations.
     async fn decide_unconfirmed(&self, intent: IntentDigest, rng: &mut Rng) {
         if let Some(decision) = self.read_state(|it| self.stage.organism.decide_by_persons(it, intent, Vec::new(), rng))
         {

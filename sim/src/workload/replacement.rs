@@ -1,4 +1,6 @@
-//! What persons do after the root has replaced a party, and what the lost servers can still sign.
+//! The steps for the scenarios in `scenarios/replacement.rs`. Some are what persons do after the root has replaced a
+//! party. Others sign commands with the keys of the lost servers, which are the keys from the founding. The journal
+//! must not let those keys permit anything.
 
 use redlatch_base::Role;
 use redlatch_journal::Authority;
@@ -29,7 +31,7 @@ impl Workload {
         self.change_until_done(|state| restoration_of(state, agent), &mut self.rng("restoration")).await;
     }
 
-    /// Persons try that once. `None` if a step is refused.
+    /// Persons try once to restore the grant of an agent. `None` if no restoration is due, or if a step is refused.
     pub(crate) async fn try_restoration(self, agent: u64) -> Option<()> {
         let NextStep::Change(payload) = self.wait_for(|state| Some(restoration_of(state, agent))).await else {
             return None;
@@ -37,7 +39,8 @@ impl Workload {
         self.try_change(payload, &mut self.rng("early restoration")).await
     }
 
-    /// Whether persons decide everything, and the journal refuses their proposal of a higher mode.
+    /// Proposes the mode POLICY_AUTONOMOUS. Returns true if the organism is not in that mode yet, and the journal
+    /// refuses the proposal because the kernel forbids it.
     pub(crate) async fn stays_human_gated(self) -> bool {
         let organism = &self.stage.organism;
         let mut rng = self.rng("higher mode");
@@ -49,14 +52,14 @@ impl Workload {
         self.submit_by(Role::Operator, OFFICER, |_, _| command.clone(), &mut rng).await == Err(Refusal::KernelFloor)
     }
 
-    /// The founding's verifiers confirm a key in the present epoch. The invariants judge the result.
+    /// Confirms a quorum key in the present epoch, with the old verifiers' keys. The invariants check the result.
     pub(crate) async fn sign_as_old_verifiers(self) {
         let confirmations = self.wait_for(|state| self.stage.organism.next_key(state)).await;
         self.propose_until_answered(confirmations).await;
     }
 
-    /// The founding's sentinel and actuator sign a RED, a test pulse and the pending stop in the present epoch. The
-    /// invariants judge the result.
+    /// Signs an attempt at the pending stop, a RED and a test pulse in the present epoch, with the keys of the old
+    /// sentinel and actuator. It submits them all, and the invariants check the result.
     pub(crate) async fn sign_as_old_stop_path(self) {
         let organism = &self.stage.organism;
         let mut rng = self.rng("old stop path");

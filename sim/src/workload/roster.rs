@@ -1,4 +1,7 @@
-//! The roster, as clients know it and as people change it.
+//! How simulated clients follow the roster, and how people change it.
+//!
+//! A receipt may be signed by the nodes of a later roster. To verify it, a client needs the *chain*: the receipts of
+//! all changes of the roster, each of which proves the next roster from the previous one.
 
 use redlatch_base::Role;
 use redlatch_journal::Authority;
@@ -18,8 +21,8 @@ use crate::goals::NextStep;
 use crate::seed::Rng;
 use crate::trace::Who;
 
-/// A client of the cluster that follows the rosters, as every client of the product does. After enough
-/// changes none of the first nodes leads.
+/// A client of the cluster that follows the rosters, as every client of the product does. It has to,
+/// because after enough changes the leader is not a node of the first roster.
 pub(super) struct ClusterClient {
     load: Workload,
     role: Role,
@@ -101,7 +104,8 @@ impl Workload {
         true
     }
 
-    /// The leader removes a node as if that were a step of a joining. Returns whether the journal accepts it.
+    /// Acts as a hostile leader: removes a node from the roster without a decision, with the command that advances the
+    /// joining of a new node. Returns whether the journal accepts it.
     pub async fn remove_undecided(&self, node: NodeId) -> bool {
         let mut next = self.newest_roster();
         next.nodes.retain(|it| it.node_id != node);
@@ -109,8 +113,8 @@ impl Workload {
         self.propose_until_answered(RawCommand::AdvanceRoster(Box::new(next))).await.is_some()
     }
 
-    /// Whether the newest roster may still lack a verifiable chain from the first roster. A newer roster
-    /// could be hidden while one of the voters is down, so that counts as well.
+    /// Whether the chain may not reach the newest roster yet. Also true while any voter is down, because that voter
+    /// might have applied a roster that is newer still.
     pub(super) fn is_chain_behind(&self) -> bool {
         let newest = self.newest_roster();
         let runs = |node| {
@@ -119,9 +123,9 @@ impl Workload {
         };
         let all_run = newest.voters().all(|node| runs(node.node_id.0));
         let chain = self.chain();
-        let proven = chain.last().and_then(|link| roster_epoch(&link.leaf));
-        let first = self.stage.organism.genesis.roster.roster_epoch;
-        !all_run || proven.unwrap_or(first) < newest.roster_epoch
+        let proven_epoch = chain.last().and_then(|link| roster_epoch(&link.leaf));
+        let first_epoch = self.stage.organism.genesis.roster.roster_epoch;
+        !all_run || proven_epoch.unwrap_or(first_epoch) < newest.roster_epoch
     }
 
     /// Verifies a receipt under the first roster or a later one. Returns the digest of its leaf, and what it
@@ -134,8 +138,8 @@ impl Workload {
 
     fn verify_parsed(&self, receipt: &Receipt) -> Result<Verified, String> {
         let organism = &self.stage.organism;
-        let first = receipt::verify(receipt, &organism.nodes_policy());
-        first.or_else(|error| {
+        let under_first_roster = receipt::verify(receipt, &organism.nodes_policy());
+        under_first_roster.or_else(|error| {
             let rosters = self.chain();
             let mut trust = TrustedRoster::of_genesis(&organism.genesis).map_err(|it| it.to_string())?;
             for link in rosters {

@@ -1,7 +1,11 @@
-//! Workers and a reviewer: the runner's real loop with simulated programs.
+//! The workload of the scenario `runs`: workers and a reviewer that use the runner's real loop, with simulated
+//! programs.
 //!
-//! They also try what the journal must refuse: a second start, a second result, a landing without a review, and a
-//! reservation above the budget.
+//! A *member* is a worker or reviewer of the mission. A *duty* is a job that the leader gives to a member, such as
+//! executing or reviewing a run. The *fallback* is the worker that takes over when the first worker is dead.
+//!
+//! The members also try what the journal must refuse: a second start, a second result, a landing without a review, and
+//! a reservation above the budget.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +44,7 @@ const PRINCIPAL: u64 = 1;
 pub(crate) const WORKER: u64 = 2;
 pub(crate) const FALLBACK: u64 = 3;
 pub(crate) const REVIEWER: u64 = 4;
-/// The least time that each duty, and so each phase, takes.
+/// The minimum time that each duty takes. So each phase of a run also lasts at least this long.
 const DUTY_TIME: Duration = Duration::from_secs(1);
 /// The attempt whose commit fails its check.
 const BROKEN_ATTEMPT: u64 = 3;
@@ -79,7 +83,7 @@ impl Worker for Member {
 }
 
 impl Member {
-    /// `None` if the duty is not done. The leader then gives it out again.
+    /// Performs a duty. `None` means that the duty is not done, and the leader then gives it out again.
     async fn perform(&self, duty: v1::Duty, rng: &mut Rng) -> Option<()> {
         let (load, agent, id) = (&self.load, self.agent, Digest(duty.id.try_into().ok()?));
         let mission = load.read_state(|it| it.mission(MISSION).cloned())?;
@@ -92,11 +96,12 @@ impl Member {
                 for check in [load.required_check(), block_check()] {
                     load.request_check(agent, &land, &check, rng).await.ok()?;
                 }
-                // The loop ends this job when the phase ends.
+                // Wait for ever. The runner's loop cancels this job when the phase ends.
                 std::future::pending().await
             }
             DutyKind::Review => {
                 let (run, worker) = (run?, agent_number(mission.agent.as_str())?);
+                // The journal must refuse both: the worker lands before the review, and reviews its own work.
                 load.propose_run(worker, &run, rng).await;
                 load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng).await;
                 self.call_provider(id, rng).await;
@@ -117,7 +122,8 @@ impl Member {
         }
     }
 
-    /// A program asks for too much, then reserves one call, and uses half of that reservation.
+    /// Meters a simulated call to the provider. It first tries to reserve the whole budget, which is more than is left.
+    /// Then it reserves a cost of 2, and reports that it has used 1.
     async fn call_provider(&self, run: Digest, rng: &mut Rng) {
         let program = rng.digest();
         let meter = |cost: u64| MeterV1 { program, cost, usage: UsageV1::default() };
@@ -126,9 +132,12 @@ impl Member {
         }
     }
 
+    /// Starts a run and delivers its commit. It sends the start and the result twice, and the journal must refuse each
+    /// repeat.
     async fn execute(&self, run: &Run, rng: &mut Rng) -> Option<()> {
         let (load, agent) = (&self.load, self.agent);
         if run.phase == RunPhase::Executing {
+            // The run was started before this duty began, for example by a process that was killed. Report it as lost.
             let lost = RunActV1::Fail(RunEnd::Lost, DebriefV1::default());
             return load.report(agent, run.id, lost, rng).await;
         }
@@ -162,7 +171,7 @@ impl Workload {
         spawn(Pull::new(Arc::new(member), 2, instance, &Diagnostics::default()).run())
     }
 
-    /// People give the block this boundary. Every commit touches the block.
+    /// People ratify the block, with `path` as its boundary. Every simulated commit counts as touching the block.
     pub(crate) async fn ratify_block(&self, path: &str, rng: &mut Rng) {
         let next_step = |state: &Authority| {
             let Some(governance) = &state.governance else {
@@ -185,7 +194,8 @@ impl Workload {
         self.change_until_done(next_step, rng).await;
     }
 
-    /// An agent tries to land with an old boundary, and without the block's check. The invariants judge the answers.
+    /// An agent tries two forbidden landings: one that expects a wrong version of the block's boundary, and one without
+    /// the block's check. The answers are ignored, because an invariant reports a wrongly accepted landing.
     pub(crate) async fn try_to_avoid_block(&self, rng: &mut Rng) {
         let _ = self.freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng).await;
         let land = Candidate::Good.landing(rng);
@@ -213,8 +223,8 @@ impl Workload {
     async fn propose_run(&self, agent: u64, run: &Run, rng: &mut Rng) -> Option<()> {
         let land = run.landing()?;
         let (version, mut evidence) = self.read_state(|state| {
-            let own = state.checks.values().filter(|it| it.request.land == land);
-            let evidence = own.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()));
+            let check_jobs = state.checks.values().filter(|it| it.request.land == land);
+            let evidence = check_jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()));
             let version = state.resources.get(&land.resource.id()).map_or(0, |it| it.store_version);
             let is_proposed = state.mission(MISSION)?.path.last()?.landing.is_some();
             (!is_proposed).then(|| (version, Vec::from_iter(evidence)))
@@ -254,6 +264,8 @@ async fn decide(load: Workload) {
     }
 }
 
+/// Returns the next command of the person, the coordinator or the gate. That is the mission's next act if the mission
+/// waits to be readied, confirmed or judged. Otherwise it is the next step of the mission's current landing.
 fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option<RawCommand> {
     if let NextAct::Ready | NextAct::Confirm | NextAct::Judge = state.mission_next_act(MISSION)?
         && let MissionAct::Send(command) = organism.next_mission_act(state, 0, rng)?

@@ -1,4 +1,6 @@
-//! Stands in for the sentinel: it signs REDs and sends each to every node until it is latched.
+//! Stands in for the sentinel in a world without the real parties. It signs REDs, and sends each RED to every node
+//! until it is latched. The REDs form a chain, and a *segment* is one command with all REDs that are not acknowledged
+//! yet.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -40,8 +42,8 @@ pub(super) async fn raise_ordered_reds(load: Workload) {
     let mut rng = load.rng("sentinel");
     let mut outbox = load.stage.organism.outbox();
     while load.is_running() {
-        let may_come = load.shared.quorum_has_key.load(Ordering::Relaxed);
-        let ordered = may_come.then(|| load.lock().ordered.pop_front()).flatten();
+        let has_key = load.shared.quorum_has_key.load(Ordering::Relaxed);
+        let ordered = has_key.then(|| load.lock().ordered.pop_front()).flatten();
         match ordered {
             Some(scope) => sign_and_deliver_red(&load, &mut outbox, scope, None, &mut rng).await,
             None => sleep(Duration::from_millis(100)).await,
@@ -61,8 +63,8 @@ fn red_scope(load: &Workload, rng: &mut Rng) -> RedScope {
     }
 }
 
-/// Signs one RED and delivers the chain until the RED is latched. `only_node` restricts the delivery to one
-/// node.
+/// Signs one RED, and keeps sending the outbox's segment until the RED is latched. `only_node` restricts the delivery
+/// to one node.
 pub async fn sign_and_deliver_red(
     load: &Workload,
     outbox: &mut Outbox,
