@@ -37,7 +37,7 @@ use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1};
+use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
@@ -45,7 +45,7 @@ use redlatch_types::{
 };
 use redlatch_watch::beats::BeatCounter;
 use redlatch_watch::outbox::{Effect, Forgotten, Head, Memory, Progress, RedRequest};
-use redlatch_watch::rules::{Epochs, Finding, Outcome};
+use redlatch_watch::rules::{Epochs, Finding};
 use redlatch_watch::verdict::{FreezeFacts, Silence, VerdictIds};
 use redlatch_watch::{Alarms, Causes, Health, Judge, Officers, Outbox, Pulses, Signals};
 use tokio::sync::{Mutex, Notify};
@@ -153,7 +153,7 @@ pub(crate) struct SentinelState {
     pub(crate) signals: Signals,
     /// The REDs that no intent has triggered, by cause.
     pub(crate) causes: Causes,
-    /// When a reset last satisfied all rules. A signal that trips later gets a new RED after that reset.
+    /// When a reset last got a GREEN. A signal that trips later gets a new RED after that reset.
     pub(crate) cleared_at: u64,
     /// Number of leaves that the journal is proven to have.
     pub(crate) proven_leaves: u64,
@@ -277,9 +277,8 @@ impl<S: Store> SentinelContext<S> {
         let outbox_status = state.outbox.outbox_status();
         let findings = state.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let answer = driver::run_judge(self, state, out).await;
-        let satisfies_all_rules = findings.iter().all(|it| it.outcome == Outcome::Satisfied);
-        let is_unsigned = matches!(answer, Ok(Err(Silence::CannotSign(_))));
-        if satisfies_all_rules && !is_unsigned && monitoring::is_reset(freeze.event.event()) {
+        // The findings alone do not show a GREEN, because the judge also answers from its memory.
+        if monitoring::is_reset(freeze.event.event()) && verdict(&answer) == Some(Verdict::Green) {
             state.cleared_at = now;
         }
         if let Event::Frozen(intent, ..) = freeze.event.event() {
@@ -672,12 +671,16 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
     Ok(Freeze { event, frozen_at, proven_at })
 }
 
+/// The verdict in an answer. This sentinel has just signed it, so the signature needs no check.
+fn verdict(answer: &Result<Result<Envelope, Silence>, Stopping>) -> Option<Verdict> {
+    let Ok(Ok(envelope)) = answer else { return None };
+    Some(SentinelVerdictV1::from_canonical(&envelope.body.0).ok()?.verdict)
+}
+
 /// The answer about an intent, for the log.
 fn verdict_word(answer: &Result<Result<Envelope, Silence>, Stopping>) -> String {
     match answer {
-        // This sentinel has just signed the verdict, so the signature needs no check.
-        Ok(Ok(envelope)) => SentinelVerdictV1::from_canonical(&envelope.body.0)
-            .map_or_else(|error| error.to_string(), |it| it.verdict.to_string()),
+        Ok(Ok(_)) => verdict(answer).map_or_else(|| "unreadable".to_owned(), |it| it.to_string()),
         Ok(Err(silence)) => format!("no verdict: {silence}"),
         Err(_) => "no verdict: stopping".to_owned(),
     }

@@ -155,7 +155,10 @@ async fn a_reset_waits_for_a_new_reading_of_the_signal() {
     // The value is out of bounds for a moment after that verdict. The RED still stands, so no new
     // one follows before the reset.
     assert_eq!(parties.report("gate", "load", (5, 99)).await.unwrap(), [1]);
+    assert!(says(&parties, intent, Verdict::Withheld).await);
     assert!(parties.report("gate", "load", (5, 5)).await.unwrap().is_empty());
+    // The rules are satisfied again, but the sentinel repeats its WITHHELD. Only a GREEN would cover the peak.
+    assert!(says(&parties, intent, Verdict::Withheld).await);
     parties.cluster.world(|world| {
         world.make_change(reset(&[1]));
     });
