@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 /// The value of `what` in a [`StorageFault::damaged_log`].
 const WRITE_AHEAD_LOG: &str = "write-ahead log";
 
-/// Why the store cannot be used. Every fault ends the process, and nothing is retried.
+/// Why the store cannot be used. Every fault except `Archive` ends the process, and nothing is retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StorageFault {
     /// The operating system refused a read, a write or a sync.

@@ -27,7 +27,7 @@ pub struct AdmissionV1 {
     /// `host:port` at which a node or verifier serves its callers. Empty for a subject.
     #[n(3)]
     pub address: Text,
-    /// `host:port` at which a node serves the other nodes. Empty for all other parties.
+    /// `host:port` at which a node serves the other nodes, or at which the actuator receives REDs. Otherwise empty.
     #[n(4)]
     pub peer_address: Text,
 }
