@@ -32,7 +32,7 @@ pub(crate) struct OpenJob {
     kind: Kind,
     /// The subject that waits for the job.
     subject: SubjectId,
-    /// State time of the request.
+    /// State time of the request for a check. Other jobs have 0, so they come before the checks of the same subject.
     since: u64,
 }
 
@@ -41,8 +41,11 @@ pub(crate) struct OpenJob {
 struct Runner {
     name: SubjectId,
     heard_at: Monotonic,
+    /// Ids of the jobs that the runner is running.
     jobs: Vec<Vec<u8>>,
+    /// Ids of the running jobs that are still in their setup.
     in_setup: Vec<Vec<u8>>,
+    /// Ids of the jobs that the runner cannot run now.
     skipped: Vec<Vec<u8>>,
     announcement: Option<v1::Announcement>,
 }
@@ -70,7 +73,12 @@ pub(crate) fn try_id(job: &CheckJob) -> Digest {
 
 /// The jobs that this runner may run now. Jobs that a stop covers are left out.
 pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec<OpenJob> {
-    let checks = authority.checks.values().filter_map(|job| {
+    check_jobs(authority, runner).chain(mission_proof_jobs(authority, runner)).collect()
+}
+
+/// One job for each requested check that has no result yet.
+fn check_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
+    authority.checks.values().filter_map(|job| {
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
         let is_unstopped = |subject| {
@@ -86,9 +94,13 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
             subject: job.requester.clone(),
             since: job.requested_at,
         })
-    });
+    })
+}
+
+/// One job for each mission whose agent claims to be done. The runner tests that claim against the mission's contract.
+fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
     let missions = authority.missions.iter().flat_map(|it| &it.live);
-    let missions = missions.filter_map(|(number, mission)| {
+    missions.filter_map(|(number, mission)| {
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
             && authority.mission_stopped_by(*number).is_none()
             && authority.stop_of(Act::Proof(*number, &runner.subject_id)).is_none();
@@ -102,8 +114,7 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
             subject: mission.agent.clone(),
             since: 0,
         })
-    });
-    checks.chain(missions).collect()
+    })
 }
 
 /// The evidence jobs that this runner or reviewer may do now, such as measurements, verdicts and release gates.
@@ -143,7 +154,9 @@ impl Dispatch {
     }
 
     fn take_heartbeat(&mut self, name: &SubjectId, now: Monotonic) {
-        if self.heartbeats.values().all(|it| now.since(*it) >= LEASE) {
+        // If no worker has called lately, another node may have been the leader meanwhile.
+        let ends_gap = self.heartbeats.values().all(|it| now.since(*it) >= LEASE);
+        if ends_gap {
             self.listens_since = Some(now);
         }
         self.heartbeats.insert(name.clone(), now);
@@ -185,8 +198,10 @@ impl Dispatch {
         announced.sort_by_key(|(_, it)| it.priority);
         let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
             let own_run = run.filter(|run| run.worker == *name || run.terms.reviewers.contains(name));
-            // Drop the log, unless it is about the member's own run.
-            announcement.log.take_if(|log| own_run.is_none_or(|run| log.id != run.id.0));
+            let is_about_own_run = own_run.zip(announcement.log.as_ref()).is_some_and(|(run, log)| log.id == run.id.0);
+            if !is_about_own_run {
+                announcement.log = None;
+            }
             v1::CrewMember { name: name.to_string(), announcement: Some(announcement) }
         };
         announced.into_iter().map(member).collect()
@@ -208,8 +223,9 @@ impl Dispatch {
         let is_open = |id: &Vec<u8>| open.iter().any(|it| it.id.0[..] == id[..]);
         let (mut jobs, ended): (Vec<_>, Vec<_>) = request.running.into_iter().partition(is_open);
         let is_free = |job: &&OpenJob| {
-            let taken = self.runners.values().flat_map(|it| &it.jobs);
-            !taken.chain(&jobs).chain(&request.skipped).any(|id| id[..] == job.id.0)
+            let run_by_others = self.runners.values().flat_map(|it| &it.jobs);
+            let mut unavailable = run_by_others.chain(&jobs).chain(&request.skipped);
+            !unavailable.any(|id| id[..] == job.id.0)
         };
         let next = if request.has_room {
             open.iter().filter(is_free).min_by_key(|job| (self.turns.get(&job.subject), job.since))

@@ -55,7 +55,7 @@ impl Journal {
         };
         for (position, step) in &self.intent_steps {
             if let Some(intent) = step.intent.and_then(|it| self.evidence.intents.get(&it))
-                && (step.is_positive() || self.asked.contains_key(position))
+                && (step.is_positive() || self.freeze_requests.contains_key(position))
             {
                 check(self, rule, *position, intent)
                     .map_err(|it| format!("a promotion is {} at {position} {it}", step.step))?;

@@ -139,8 +139,8 @@ pub enum Stop {
     Attempted(LatchNumber),
     /// The stop was prepared with a signature by this key.
     Prepared(TransactionId, PublicKey),
-    /// The stop's marker: its latch, the epoch that it ends, and whether the marker states that the stop needs
-    /// no decision.
+    /// The stop's marker: its latch, the epoch that it ends, and whether the marker forbids a positive decision
+    /// for the stop.
     Committed(LatchNumber, AutonomyEpoch, bool),
     /// This autonomy epoch took effect.
     Published(AutonomyEpoch),
@@ -162,7 +162,7 @@ pub struct Journal {
     /// Steps of stops.
     pub stops: BTreeMap<u64, Stop>,
     /// Requests to freeze an intent.
-    pub asked: BTreeMap<u64, FreezeRequest>,
+    pub freeze_requests: BTreeMap<u64, FreezeRequest>,
     /// State time from this position on, in milliseconds.
     pub clock: BTreeMap<u64, u64>,
     /// Ticks.
@@ -220,7 +220,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Records the first leaf that was written at a position.
+    /// Records a leaf. The history calls this once for each position, when the first node writes that leaf.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.acts.take(position, event);
         self.heads.take(position, event);
@@ -256,7 +256,7 @@ impl Journal {
                 self.variants.insert(*digest, intent.required_authority_variant);
                 self.landings.extend(landing(intent).map(|it| (*digest, it)));
                 self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
-                self.asked.insert(position, freeze_request(origin));
+                self.freeze_requests.insert(position, freeze_request(origin));
             }
             Event::Prepared(id, it) => {
                 self.transactions.insert(*id, it.binding.intent_digest);
@@ -310,18 +310,20 @@ impl Journal {
 
     /// Records activations, admitted subjects and new rosters.
     fn take_members(&mut self, position: u64, event: &Event) {
-        let roster = match event {
-            Event::Activated(..) => return self.activated_at = Some(position),
+        let mut add_roster = |roster: &RosterV1, is_decided| {
+            self.rosters.insert(position, (roster.clone(), is_decided));
+        };
+        match event {
+            Event::Activated(..) => self.activated_at = Some(position),
             Event::SubjectChanged(it) if it.admission_optional.is_some() => {
-                return drop(self.admitted.insert(position, (**it).clone()));
+                self.admitted.insert(position, (**it).clone());
             }
             // A decided change of the roster comes directly after the leaf of its activation.
-            Event::RosterChanged(it) => ((**it).clone(), self.activated_at == position.checked_sub(1)),
-            Event::NodeRejoined(it, _) => ((**it).clone(), true),
-            Event::RootActed(it, ..) => (it.roster.clone(), true),
-            _ => return,
-        };
-        self.rosters.insert(position, roster);
+            Event::RosterChanged(it) => add_roster(it, self.activated_at == position.checked_sub(1)),
+            Event::NodeRejoined(it, _) => add_roster(it, true),
+            Event::RootActed(it, ..) => add_roster(&it.roster, true),
+            _ => {}
+        }
     }
 
     /// Records the constitution's checks, their results, and the checks that each frozen landing needs.

@@ -18,7 +18,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
-    for (position, request) in &journal.asked {
+    for (position, request) in &journal.freeze_requests {
         let signer = journal.key_roles.get(&request.key);
         let is_signer = |name: &SubjectId| signer == Some(&KeyRole::Client(name.clone()));
         if !request.named.iter().all(is_signer) {
@@ -57,7 +57,7 @@ mod tests {
                 key: PublicKey([key; 32]),
                 ingress: Some(ingress),
             };
-            history.journal.asked.insert(3, asked);
+            history.journal.freeze_requests.insert(3, asked);
             check(&history)
         };
         assert_eq!(verdict(1, Ingress::Cli), Ok(()));

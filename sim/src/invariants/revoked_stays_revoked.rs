@@ -14,7 +14,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let revoked = &history.journal.revoked;
     let earlier = history.earlier.as_ref().map(|it| &it.journal.revoked);
-    for (position, request) in &history.journal.asked {
+    for (position, request) in &history.journal.freeze_requests {
         let is_revoked_here = revoked.get(&request.key).is_some_and(|at| at < position);
         let is_after_recovery = *position >= history.kept;
         let was_revoked_earlier = earlier.is_some_and(|it| it.contains_key(&request.key));
@@ -43,7 +43,7 @@ mod tests {
     fn history() -> History {
         let request = FreezeRequest { named: BTreeSet::new(), key: key(), ingress: None };
         let mut history = History::default();
-        history.journal.asked.insert(4, request);
+        history.journal.freeze_requests.insert(4, request);
         history
     }
 

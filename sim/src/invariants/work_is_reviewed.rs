@@ -34,7 +34,7 @@ fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
         (wanted.reference == terms.branch.reference).then_some(&wanted.new)
     };
     for (position, step) in &journal.intent_steps {
-        let is_freeze_or_positive = step.is_positive() || journal.asked.contains_key(position);
+        let is_freeze_or_positive = step.is_positive() || journal.freeze_requests.contains_key(position);
         let commit = step.intent.and_then(commit_of).filter(|_| is_freeze_or_positive);
         if commit.is_some() && commit != approved_at(journal, terms, *position) {
             return Err(format!("a commit without approval is {} at {position}", step.step));

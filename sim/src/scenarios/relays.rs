@@ -1,7 +1,7 @@
 //! The scenario `late_pushes`: two relays land changes on a forge. The scenario delays their pushes, so a push can
 //! arrive after its relay has given up or was killed. A push that arrives after a stop must not move the ref.
 //!
-//! Both relays run in the party `GATE`, in place of the git hooks.
+//! Both relays run in the party `GATE`, in place of the git hooks. Commits are plain numbers here.
 
 use std::time::Duration;
 
@@ -33,6 +33,7 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
     wait_until_gate_is_idle(world).await?;
     let mut rng = world.seed.rng("delays");
+    // Landings with delayed pushes succeed, even if the relays are killed meanwhile.
     for number in 0..DELAYED_LANDINGS {
         let delays = [0; 2].map(|_| Duration::from_millis(500 + rng.below(8_000)));
         let intent = begin_push(world, &load, (FREE_AGENT, number, number + 1), &delays).await?;
@@ -45,15 +46,21 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
         wait_until_reported(world, intent, OutcomeKind::Done).await?;
     }
 
+    // The last landing has left the branch at the commit with this number.
     let head = DELAYED_LANDINGS;
-    let stopped = begin_push(world, &load, (STOPPED_AGENT, head, 100), &[VERY_LATE; 8]).await?;
+    let stopped_commit = 100;
+    let undone_commit = 101;
+
+    // A push arrives only after its stop is complete, as do all its repeats.
+    let stopped = begin_push(world, &load, (STOPPED_AGENT, head, stopped_commit), &[VERY_LATE; 8]).await?;
     raise(world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
     wait_for_complete_stops(world, 1).await?;
     wait_until_reported(world, stopped, OutcomeKind::Failed).await?;
     world.run(VERY_LATE).await?;
     forge.deliver();
 
-    let undone = begin_push(world, &load, (UNDONE_AGENT, head, 101), &[Duration::from_secs(1)]).await?;
+    // The branch has not moved. Another landing succeeds, and the second stop of the run undoes it.
+    let undone = begin_push(world, &load, (UNDONE_AGENT, head, undone_commit), &[Duration::from_secs(1)]).await?;
     wait_until_reported(world, undone, OutcomeKind::Done).await?;
     undo_landing(world, undone, 2).await?;
     wait_until_gate_is_idle(world).await?;
@@ -71,13 +78,13 @@ async fn begin_push(
     let refs = world.stage.refs.clone();
     refs.with_forge(|it| it.delays = delays.to_vec());
     // The proposal must name the branch's current version. Each reported outcome has raised that version by one.
-    let version = world.stage.history().journal.reported.values().map(|_| 1).sum::<u64>();
+    let version = world.stage.history().journal.reported.len() as u64;
     let change = move |it: &mut ProposalV1| {
         (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
         if let ActionPayload::Land(land) = &mut it.payload {
             land.resource.reference = Text::lossy("refs/heads/main");
-            // A commit id is its number, repeated 20 times. Number 0 gives the empty id.
-            [land.old, land.new] = [old, new].map(|it| Bytes(vec![it; if it == 0 { 0 } else { 20 }]));
+            land.old = commit_id(old);
+            land.new = commit_id(new);
         }
     };
     let (agent_load, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
@@ -87,6 +94,11 @@ async fn begin_push(
     // Each push uses up one of the delays.
     let is_underway = |_: &World| refs.with_forge(|it| it.delays.len() < delays.len()).then_some(intent);
     world.until("a push is underway", STEP_TIMEOUT, is_underway).await
+}
+
+/// The id of a commit is its number, repeated 20 times. Number 0 has the empty id.
+fn commit_id(number: u8) -> Bytes {
+    Bytes(if number == 0 { Vec::new() } else { vec![number; 20] })
 }
 
 pub(super) async fn wait_until_reported(

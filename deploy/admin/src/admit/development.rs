@@ -50,14 +50,16 @@ pub(super) fn enrol(
         usage("--new needs the --dir of a development organism")
             .hint("in production, run redlatch enrol on the new host")
     })?;
-    let is_subject_or_node = !role.has_seat() || role == PartyRole::Node;
+    let is_node = role == PartyRole::Node;
+    // The other parties with a seat in the roster cannot be added this way: verifiers, sentinel and actuator.
+    let is_subject_or_node = is_node || !role.has_seat();
     let name = match names {
         [name] if is_subject_or_node => name,
         _ => return Err(usage("--new takes one name, for a subject or a node")),
     };
     let name = name.to_string_lossy();
     check_name(&name).map_err(|why| usage(&why))?;
-    let folder = organism.join(if role.has_seat() { "nodes" } else { "clients" }).join(&*name);
+    let folder = organism.join(if is_node { "nodes" } else { "clients" }).join(&*name);
     // A folder with `keys` comes from an earlier run of this command. Any other folder belongs to a founding party.
     if folder.exists() && !folder.join("keys").exists() {
         return Err(usage(&format!("the organism has a party named {name}")).hint("choose a new name"));
@@ -124,18 +126,20 @@ impl LocalParty {
     /// The settings that `redlatch install` would take from its options on a real host.
     fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
         let has_authenticator = self.folder.join(authenticator::FILE).exists();
-        let runner = self.first_runner()?;
+        // A new party that checks out code copies its settings from the organism's first runner.
+        let (first_sandbox, first_repositories) = self.first_runner()?.unzip();
+        let sandbox = if party.role == PartyRole::Runner { first_sandbox } else { None };
         Ok(HostSettings {
             data: if party.role.has_seat() { "./data" } else { "./state" }.into(),
             listen: self.host,
             repositories: match party.role {
                 PartyRole::Brain => vec![self.first_repository()?],
                 PartyRole::Gate => Vec::new(),
-                _ => runner.iter().flat_map(|(_, repositories)| repositories.clone()).collect(),
+                _ => first_repositories.unwrap_or_default(),
             },
             ports: if party.role == PartyRole::Brain { vec![self.port] } else { Vec::new() },
             brain: String::new(),
-            runner: runner.filter(|_| party.role == PartyRole::Runner).map(|(sandbox, _)| ("./state".into(), sandbox)),
+            runner: sandbox.map(|sandbox| ("./state".into(), sandbox)),
             provider: None,
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),

@@ -331,16 +331,21 @@ fn stop_button() -> Markup {
     }
 }
 
-/// A link to a detail page, such as that of an intent. The shared page has no detail pages, so its links lead to an
-/// origin that the constitution lists: the reader's own console on localhost, or else the served console. If neither
-/// is listed, the text appears without a link.
+/// A link to a detail page, such as that of an intent.
+///
+/// A console that only shows (`shows_only`) has no detail pages. Its links lead to another console whose origin the
+/// constitution lists: the reader's own console on localhost, or else the served console. If neither is listed, the
+/// text appears without a link.
 pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
+    if !context.shows_only {
+        return html! { a href=(path) { (text) } };
+    }
     let view = context.live();
-    let mut listed = view.origins.iter().flatten().map(String::as_str);
-    let own_console = listed.clone().find(|it| it.starts_with("http://localhost:"));
-    // `WEBAUTHN_ORIGIN` is the origin of keys in files, and no console runs there.
-    let link_origin =
-        if context.shows_only { own_console.or_else(|| listed.find(|it| *it != WEBAUTHN_ORIGIN)) } else { Some("") };
+    let listed = || view.origins.iter().flatten();
+    let own_console = listed().find(|it| it.starts_with("http://localhost:"));
+    // Passkeys that are stored in files sign for `WEBAUTHN_ORIGIN`, a placeholder at which no console runs.
+    let served_console = listed().find(|it| it.as_str() != WEBAUTHN_ORIGIN);
+    let link_origin = own_console.or(served_console);
     html! {
         @match link_origin {
             Some(origin) => a href={ (origin) (path) } { (text) },

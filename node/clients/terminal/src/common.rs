@@ -2,7 +2,8 @@
 //! failures through these options.
 //!
 //! The options or the environment usually say which organism to use. Otherwise the tool uses the *recorded* organism:
-//! the development organism whose folder `redlatch dev` has noted in the current git clone.
+//! the development organism whose folder `redlatch dev` has noted in the current git clone. A second clone has no
+//! such note, and finds the organism by the URL of its git remote `origin`.
 
 use std::path::{Path, PathBuf};
 use std::process;
@@ -50,13 +51,14 @@ pub struct Common {
     /// Show every step, with journal positions and event ids.
     #[arg(long, global = true, help_heading = HEADING)]
     pub verbose: bool,
-    /// The command line, to recognize a command that an earlier version has sent.
+    /// The command line. Earlier versions of this tool identified a command by a digest of it. The client needs that
+    /// digest if the user repeats such a command after an upgrade.
     #[arg(skip)]
     pub command_line: CommandLine,
     /// The organism that the current clone records, if no option and no variable names one.
     #[arg(skip)]
     pub recorded: Option<Result<PathBuf, Failure>>,
-    /// Whether the clone has no record of its own, and has found that organism by its origin.
+    /// Whether the clone has no record of its own, and has found that organism by its git remote `origin`.
     #[arg(skip)]
     pub is_found_by_origin: bool,
 }
@@ -106,26 +108,26 @@ impl Common {
     }
 
     /// Opens a client, without asking any node. Its configuration is the file in `--config`, or else a subject's file
-    /// in the folder `--dir`. `--as` chooses that subject, and `subject` is the default.
+    /// in the folder `--dir`. `--as` chooses that subject, and overrides `default_subject`.
     ///
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
-    pub fn client(&self, subject: &str) -> Result<Client, Failure> {
+    pub fn client(&self, default_subject: &str) -> Result<Client, Failure> {
         if self.is_found_by_origin && self.config.is_none() {
             self.name_recorded_organism();
         }
-        Ok(Client::open(self.client_config(subject)?)?
+        Ok(Client::open(self.client_config(default_subject)?)?
             .with_deadline(Duration::from_secs(self.deadline))
             .without_waiting_for_ended_dev()
             .with_reporter(output::reporter())
             .with_older_digests(self.command_line.digests()))
     }
 
-    fn client_config(&self, subject: &str) -> Result<ClientConfig, Failure> {
+    fn client_config(&self, default_subject: &str) -> Result<ClientConfig, Failure> {
         let file = match (&self.config, &self.dir) {
             (Some(file), _) => Some(file.clone()),
             (None, Some(dir)) => {
-                let name = self.subject.as_deref().unwrap_or(subject);
+                let name = self.subject.as_deref().unwrap_or(default_subject);
                 let file = dir.join("clients").join(name).join("client.toml");
                 if file.is_file() {
                     check_not_copied(dir, &file)?;
@@ -225,11 +227,16 @@ impl Common {
         self.repeat_dir_in(text, &["mission", "land", "release", "effect wait", "effect actions"])
     }
 
+    /// The folder that the user has typed after `--dir`. `None` if it comes from `REDLATCH_DIR` or the clone's record.
+    fn typed_dir(&self) -> Option<&str> {
+        let dir = self.dir.as_ref()?.to_str()?;
+        let is_from_variable = environment::text("REDLATCH_DIR").as_deref() == Some(dir);
+        (self.recorded.is_none() && !is_from_variable).then_some(dir)
+    }
+
     /// Like [`Common::repeat_dir`], but for the subcommands in `commands`.
     pub fn repeat_dir_in(&self, text: &str, commands: &[&str]) -> String {
-        let variable = environment::text("REDLATCH_DIR");
-        let dir = self.dir.as_ref().filter(|_| self.recorded.is_none()).and_then(|it| it.to_str());
-        let Some(dir) = dir.filter(|it| variable.as_deref() != Some(*it)) else {
+        let Some(dir) = self.typed_dir() else {
             return text.to_owned();
         };
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+".contains(it);

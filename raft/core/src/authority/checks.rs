@@ -58,8 +58,8 @@ pub struct CheckResult {
     /// What the runner has signed about the old tests, if the commit weakens them.
     #[n(5)]
     pub weakened: Option<Box<OldTestsV1>>,
-    /// The notes about the check that the intent of a landing gets if it uses this result. Not encoded if empty. It is
-    /// always empty below feature level 11.
+    /// Notes about this check. A landing that uses this result copies them into its intent. Not encoded if empty, which
+    /// it always is below feature level 11.
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub notes: Vec<LandingNote>,
@@ -73,7 +73,10 @@ fn is_false(it: &bool) -> bool {
     !it
 }
 
-/// The tries of one check on one tree.
+/// What the journal remembers about the tries of one check on one tree.
+///
+/// A tree can have two kinds of record. One counts the failed tries. The other holds a runner's warning that the commit
+/// weakens the tests. A warning compares the tree with a base commit, so there is one such record for each base.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct TriedTree {
@@ -87,8 +90,8 @@ pub struct TriedTree {
     /// Digests of the logs of the first few failed tries.
     #[n(2)]
     pub failed_logs: Vec<Digest>,
-    /// Set by the first try that has passed with a warning that the tests are weakened: the digest of the warning's
-    /// sentences, and the digest of that try's log.
+    /// The first warning of a try that has passed. The pair is the digest of the warning's sentences, and the digest of
+    /// that try's log.
     #[n(3)]
     pub warned: Option<(Digest, Digest)>,
 }
