@@ -47,10 +47,10 @@ pub(crate) fn read(
         }
         Err(error) => return Ok(process.failure(&error)),
     };
-    let stderr = process.complaints();
+    let complaints = process.complaints();
     Ok(match status.code() {
-        Some(0) => pages(&String::from_utf8_lossy(&output), stderr.contains("Syntax Error")),
-        Some(CANNOT_OPEN) if stderr.contains("password") || stderr.contains("security handler") => {
+        Some(0) => pages(&String::from_utf8_lossy(&output), complaints.contains("Syntax Error")),
+        Some(CANNOT_OPEN) if complaints.contains("password") || complaints.contains("security handler") => {
             Extraction::empty(Outcome::Unsupported, "encrypted")
         }
         Some(NOT_PERMITTED) => Extraction::empty(Outcome::Unsupported, "encrypted: its text may not be copied"),

@@ -152,7 +152,7 @@ impl Gate {
     /// Submits `report` as the successor of `last`, unless both have the same content.
     async fn replace_report(&self, last: Option<&GateReportV1>, mut report: GateReportV1) -> Result<(), GateError> {
         let in_journal = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
-        // Give both reports the same `previous_digest` for now, so that only their content is compared.
+        // Give both reports the same `previous_digest` first, so that only their content is compared.
         report.previous_digest = in_journal.previous_digest;
         if report != in_journal {
             report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);
