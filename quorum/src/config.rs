@@ -40,8 +40,8 @@ pub struct VerifierConfig {
     #[serde(alias = "fellows")]
     pub peers: BTreeMap<String, String>,
     /// `host:port` of the sentinel. The verifier tells the sentinel if the nodes sign two histories of the journal. It
-    /// also sends the last state of the sentinel's outbox that it remembers, so that a rolled back sentinel is
-    /// detected.
+    /// also sends the last state of the sentinel's outbox that it remembers, so that an outbox that was rolled back
+    /// behind that state is detected.
     pub sentinel: String,
     /// The signing keys.
     pub keys: KeyFiles,

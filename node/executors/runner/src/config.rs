@@ -120,8 +120,8 @@ pub struct ProviderConfig {
     pub ready_command: String,
     /// What the provider can do, in the words that briefs use.
     pub capabilities: Vec<String>,
-    /// The hosts to which the program sends code. If the list is not empty and `proxy` is off, the program can use this
-    /// machine's network.
+    /// The hosts to which the program sends code. If the list is not empty, and none of `proxy`, `api` and `model` is
+    /// set, the program has this machine's whole network.
     pub hosts: Vec<String>,
     /// Whether the program reaches its hosts only through the proxy. `api` implies that.
     pub proxy: bool,

@@ -350,7 +350,7 @@ pub struct CheckedV1 {
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockScopeV1>,
     /// What the runner has found about the base's tests. Present if the check has passed, and the candidate changes a
-    /// file that can contain tests: see [`CheckV1::changed_tests`].
+    /// file that can contain tests.
     #[n(5)]
     pub old_tests_optional: Option<Box<OldTestsV1>>,
     /// The contacted and the refused hosts. Present if a command or a setup of the job has asked the runner's proxy for

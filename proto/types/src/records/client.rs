@@ -64,7 +64,7 @@ pub struct CausalEnvelopeV1 {
     /// The delegation, as in the payload.
     #[n(14)]
     pub delegation_id_optional: Option<Digest>,
-    /// For a landing: a digest of the repository and of its blocks' expected versions. See [`ProposalV1::block_id`].
+    /// For a landing: a digest of the repository and of its blocks' expected versions. Absent if both versions are 1.
     #[n(15)]
     pub block_id_optional: Option<Digest>,
     /// The receipt that the event is about. Must not be set, because no command acts on a receipt

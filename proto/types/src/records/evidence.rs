@@ -208,7 +208,8 @@ pub enum EvidenceActV1 {
     /// A person says that this action of this agent was wrong, and why.
     #[n(3)]
     MarkWrong(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
-    /// A reviewer records the seal of its verdict on a landing ([`ReviewV1::seal`]), before any person has answered.
+    /// A reviewer records the seal of its verdict on a landing, before any person has answered. The seal is a salted
+    /// digest that covers the verdict.
     #[n(4)]
     Seal(#[n(0)] IntentDigest, #[n(1)] Digest),
     /// After the decision, the reviewer reveals the sealed verdict and the seal's salt.

@@ -1,5 +1,5 @@
-//! Gate receipts: what a runner attests about a candidate. In a receipt, a *gate* is a named test, such as a check. The
-//! file also has the record that a client signs to push a candidate to a *git gate*, which guards a repository.
+//! Gate receipts: what a runner attests about a candidate. In a receipt, a *gate* is a named test, such as a check. A
+//! client signs another record to push a candidate to a *git gate*, which guards a repository.
 
 use std::fmt;
 

@@ -478,7 +478,7 @@ pub enum MissionActV1 {
     /// Give the work to another agent.
     #[n(8)]
     Assign(#[n(0)] SubjectId),
-    /// Complete the mission. Contains the *carry-forward*: notes that later missions should know.
+    /// Complete the mission. Contains the carry-forward: notes that later missions should know.
     #[n(9)]
     Complete(#[n(0)] Vec<LongText>),
     /// Cancel a mission that persons have not confirmed yet. Its proposer may do so too.

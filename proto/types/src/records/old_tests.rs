@@ -14,7 +14,7 @@ pub type TestFinding = BoundedText<320>;
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct OldTestsV1 {
-    /// [`CheckV1::changed_tests`] of the landing.
+    /// Digest of the landing's changed paths that can contain tests.
     #[n(0)]
     pub paths_digest: Digest,
     /// Digest of the log of the run with exactly the base's test files. `None` if the base has no test file, or if the

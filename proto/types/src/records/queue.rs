@@ -343,7 +343,7 @@ pub enum QueueChange {
     /// The gate has built it. The flag is set if the commit on which it was built had not landed yet.
     #[n(2)]
     Built(#[n(0)] BuildV1, #[n(1)] bool),
-    /// This intent of the request has ended, but the request stays open.
+    /// The request stays open, and goes on without this intent.
     #[n(3)]
     Dropped(#[n(0)] IntentDigest),
     /// It has ended.

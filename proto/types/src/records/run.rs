@@ -257,7 +257,7 @@ pub enum RunActV1 {
     /// The worker has found no checkout and no process of the run on its host.
     #[n(6)]
     Clean,
-    /// A member of a panel records [`ReviewV1::seal`].
+    /// A member of a panel records the seal of its answer: a salted digest that covers the answer.
     #[n(7)]
     Seal(#[n(0)] Digest),
     /// A member of a panel reveals its answer, with the salt of its seal.

@@ -45,7 +45,8 @@ pub struct Check {
     /// `/protection=scripts` or `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// The command that installs the dependencies. It may use the network. Empty if the check has no setup.
+    /// The command that installs the dependencies. It has the host's network only if the runner sets
+    /// `sandbox.setup_network` or `sandbox.network`. Empty if the check has no setup.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
     /// The hosts that the command may reach, such as `example.org` or `example.org:8443`.
