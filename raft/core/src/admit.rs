@@ -301,7 +301,7 @@ impl Command {
     }
 
     /// Whether the command is positive, which means that it permits something. `decide` passes every positive command
-    /// through `fence()`, which refuses it after a stop.
+    /// through `fence()`, which refuses it if a stop covers it.
     pub fn is_positive(&self) -> bool {
         match self {
             Command::ActivateQuorumKey(..)

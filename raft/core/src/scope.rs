@@ -164,7 +164,8 @@ fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<Act<'a>> {
     state.intents.get(&binding.intent_digest).map(Act::Intent)
 }
 
-/// The act that a command performs. `None` if no stop forbids the command.
+/// The act that a command performs. `None` if `fence_command` has nothing to check. The command's own checks can still
+/// refuse it during a stop, as those of `GiveUp` do.
 fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
     let signer = |key: &PublicKey| signer(state, key);
     let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);

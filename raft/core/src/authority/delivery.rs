@@ -1,6 +1,6 @@
 //! The *delivery* of a mission: what it has landed, and on which commits the commands of its steps have passed. With
-//! this record, an agent cannot prove a step on one commit and deliver another commit. The delivery also remembers at
-//! which steps a person has declined a landing.
+//! this record, the journal repeats a step whose command has passed on another commit than the landed one. The delivery
+//! also remembers at which steps a person has declined a landing.
 
 use std::collections::BTreeMap;
 

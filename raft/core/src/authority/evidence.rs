@@ -28,7 +28,7 @@ pub struct Evidence {
     /// The latest candidate of each release.
     #[n(2)]
     pub candidates: BTreeMap<Name, Candidate>,
-    /// The latest stop whose rollbacks have all been carried out, which shows that a drill has succeeded. Below feature
+    /// The latest stop whose rollbacks have all been carried out, which proves that rollbacks work. Below feature
     /// level 11 it is kept only while the kernel requires an evidence rule.
     #[n(3)]
     pub drill: Option<LatchNumber>,

@@ -29,8 +29,9 @@ use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
 use crate::{declined, evidence_rules, owners, repeats};
 
-/// Freezes the intent for a client's proposal. A stop does not prevent this, because a frozen intent permits nothing.
-/// Otherwise no subject could propose the reset that ends the stop.
+/// Freezes the intent for a client's proposal. The fence lets this pass, because a frozen intent permits nothing.
+/// Otherwise no subject could propose the reset that ends a stop. The rules of checks and missions can still refuse a
+/// landing because of a stop.
 pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),

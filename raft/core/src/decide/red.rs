@@ -222,7 +222,7 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decis
     let record = ack.record();
     let accepted = Accepted::OutboxAcknowledged(record.latch);
     let Some(latch) = state.latches.get(&record.latch) else {
-        // A latch that was issued and has left the state is acknowledged already, so this is a repeat.
+        // The latch is acknowledged already, or an act of the root has removed it. Both count as a repeat.
         let was_issued = record.latch.0 >= 1 && record.latch <= state.issued.latch;
         return if was_issued { Ok((Vec::new(), accepted)) } else { Err(Refusal::WrongState) };
     };

@@ -202,7 +202,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     if nodes.len() != governance.roster.nodes.len() {
         return Err(Refusal::FeatureLevel);
     }
-    // A higher level has stricter rules about who may approve, so check that enough approvers remain.
+    // A higher level may have stricter rules about who may approve, so check that enough approvers remain.
     crate::owners::check_level(governance, level)?;
     let before = OrganismAfter::unchanged(governance);
     let organism_after = OrganismAfter { feature_level: level, ..before };

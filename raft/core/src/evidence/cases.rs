@@ -143,7 +143,8 @@ pub struct Ledger {
 impl Ledger {
     /// Applies the next leaf, and returns its event. The first leaf must be the genesis.
     ///
-    /// # Errors [`NotCanonical`] if the bytes are not an event. Nothing has changed then.
+    /// # Errors
+    /// [`NotCanonical`] if the bytes are not an event. Nothing has changed then.
     pub fn take(&mut self, leaf: &[u8]) -> Result<Event, NotCanonical> {
         let event = Event::from_canonical(leaf)?;
         self.cases.follow(&self.state, &event);
@@ -163,7 +164,8 @@ impl Ledger {
 
     /// Decodes the bytes of [`Ledger::to_bytes`].
     ///
-    /// # Errors [`NotCanonical`] if the bytes are not a ledger.
+    /// # Errors
+    /// [`NotCanonical`] if the bytes are not a ledger.
     pub fn from_bytes(bytes: &[u8]) -> Result<Ledger, NotCanonical> {
         Ledger::from_canonical(bytes)
     }

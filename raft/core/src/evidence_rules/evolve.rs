@@ -206,8 +206,9 @@ fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<Inten
     }
 }
 
-/// Voids the evidence of the signers for which `is_suspect` is true: measurements, builds, passed gates and approvals.
-/// Their failed gates and objections stay. A released candidate keeps its results, and is marked as distrusted instead.
+/// Voids the evidence of the signers for which `is_suspect` is true: builds, passed gates and approvals. Their failed
+/// gates and objections stay. If a runner of the evidence rule is suspect, all measurements are void. A released
+/// candidate keeps its results, and from `FOUNDED_RULE_LEVEL` on is marked as distrusted instead.
 fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if Bug::StoppedSignerCounts.planted() {
         return;

@@ -111,8 +111,8 @@ impl Candidate {
 
     /// Checks that the build, the required gates and the review have passed.
     ///
-    /// # Errors [`Missing`] names the first of them that has not passed, or says that a rollback has voided the
-    /// candidate.
+    /// # Errors
+    /// [`Missing`] names the first of them that has not passed, or says that a rollback has voided the candidate.
     pub fn check_passed(&self) -> Result<(), Missing> {
         if self.is_undone {
             return Err(Missing::Undone);

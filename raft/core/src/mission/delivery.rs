@@ -1,5 +1,5 @@
 //! Keeps a mission's *delivery* up to date: what the mission has landed, and on which commits the commands of its steps
-//! have passed. With that record, an agent cannot prove one commit and deliver another.
+//! have passed. A proof by a readback or a judgement is not tied to a commit here.
 //!
 //! A runner signs for a command only if the commit contains the mission's last landing in that repository. After the
 //! last landing step, each command that has passed on another commit than the landed one is repeated.

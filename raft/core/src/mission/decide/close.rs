@@ -1,5 +1,5 @@
 //! Decides the end of a mission: completing, cancelling, giving up, and an end by a founder. The end also ends the
-//! mission's open intents, so nothing of the mission remains in the state.
+//! mission's open intents, and the mission leaves the state. Its committed intents stay until they expire.
 //!
 //! The *cleanup* consists of the unproven reset steps, and of the checkouts that workers have not reported as removed.
 //! An end without success has two events if some cleanup remains. `Closing` ends the work at once, and

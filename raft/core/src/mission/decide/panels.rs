@@ -1,7 +1,8 @@
 //! Decides the commands of a panel: several agents that answer one question independently.
 //!
 //! Each member first records a *seal*, the salted hash of its answer. The members reveal their answers only after the
-//! sealing has closed, so no member can copy another. Finally the chair gives the panel's verdict.
+//! sealing has closed, so the journal shows no answer while a member can still seal. Finally the chair gives the
+//! panel's verdict.
 
 use redlatch_types::records::{PanelTermsV1, ReviewV1, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
