@@ -138,7 +138,7 @@ pub enum RaftRole {
 pub struct RaftMetrics {
     /// This node.
     pub node_id: NodeId,
-    /// How often the node has booted with this disk, this boot included.
+    /// This boot's number. After a rejoin, the numbers continue above those that the peers remember.
     pub incarnation: u64,
     /// Its role.
     pub role: RaftRole,

@@ -120,8 +120,8 @@ impl DeliveryClients {
         let _ = read_answer(answer, "test pulse");
     }
 
-    /// Sends a command to one node. The answer is only counted in the metrics, because a node blocks a RED's
-    /// scope as soon as it has read the RED, whatever it answers. A node without an address is skipped and not counted.
+    /// Sends a command to one node. The answer is only counted in the metrics, because a node keeps a RED as
+    /// pending as soon as it has checked it, whatever it answers. A node without an address is skipped and not counted.
     async fn submit(&self, node: NodeId, command: &RawCommand, metrics: &SentinelMetrics) {
         let Some((name, mut client)) = self.node(node) else {
             return;

@@ -46,7 +46,8 @@ pub struct IssueV1 {
     pub commitments: Envelope,
 }
 
-/// A signature share that the verifier has sent. If the same package arrives again, the verifier repeats this share.
+/// A signature share that the verifier has sent. It is the only share for its package. If the package arrives again
+/// while the ballot is still in memory, the verifier repeats this share.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleasedV1 {

@@ -91,7 +91,7 @@ impl Verifier {
     }
 
     /// Checks that this verifier may advise persons on the intent: persons decide it, it is still in
-    /// force, and this verifier has no part in it. On an intent that the quorum decides, advice would reveal a vote.
+    /// force, and this verifier has no part in it. On any other intent, advice could reveal a vote.
     pub fn check_advisable(&mut self, frozen: &FrozenIntent) -> Result<(), Refused> {
         let intent = frozen.intent();
         if intent.required_authority_variant != AuthorityVariant::Human {

@@ -241,8 +241,8 @@ impl Witness {
             return Err(NotEntered::OtherLeaves { history, size });
         }
         // The new history must not repeat a number, such as a marker, that a lost leaf has issued. The act reserves
-        // half of `last_number` for lost leaves that it does not know, and each leaf raises a counter by at most one.
-        // So this witness must not know of more such leaves than that.
+        // at least half of `last_number` for lost leaves that it does not know, and each leaf raises a counter by at
+        // most one. So this witness must not know of more such leaves than that half.
         let last_seen = recovery.last_seen.size;
         let unreported = size.saturating_sub(last_seen);
         if unreported > recovery.last_number / 2 && !Bug::LostLeavesIgnored.planted() {
@@ -311,8 +311,8 @@ impl Witness {
     fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
         let last_origin = self.last.as_ref().map_or(found, |last| last.head.origin);
         let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
-        // The *stage* in the origin says whether the organism runs on one server. It may change only when the organism
-        // grows to separate servers, which also begins a new history.
+        // The *stage* in the origin names the kind of organism, such as production or development. It may change only
+        // when an organism on one server grows to separate servers, which also begins a new history.
         let may_grow = history > last_origin.history && last_origin.stage.leads_to(found.stage);
         let stage = if may_grow { found.stage } else { last_origin.stage };
         let expected = Origin { stage, history, ..last_origin };

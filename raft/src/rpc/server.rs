@@ -1,7 +1,7 @@
 //! The peer service: this node's answers to every call of `peer.proto`.
 //!
-//! Each method first checks the sender. Then it checks the conditions that openraft only asserts, so that a faulty peer
-//! cannot make openraft panic.
+//! Each method first checks the sender. Then it checks the conditions that openraft only asserts, because openraft
+//! would panic if a faulty peer broke one of them.
 //!
 //! `Hello` asks what this node remembers of another node's disk. It is answered even before Raft
 //! runs here. Most other calls need Raft.
@@ -344,7 +344,7 @@ impl<E: Engine> Peer for PeerService<E> {
     }
 
     /// Campaigns after the lease, because the leader has chosen this node as its successor. A leader calls this if its
-    /// build or this node's build lacks `HandOver`.
+    /// own build lacks `HandOver`.
     async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
         let sender = self.shared.sender(&request, request.get_ref().sender)?;
         self.shared.check_own_leader(sender)?;

@@ -1,9 +1,9 @@
 //! The actuator's two gRPC services: the RED line for the pinned sentinel, and the hold line for gates.
 //!
 //! They have separate listeners, so that gates can never use up the sentinel's connections. The
-//! hold line leaves half of the process's file descriptors to the RED line. When too many peers
-//! connect to the RED line, the oldest connection is dropped, but never that of the pinned sentinel. A
-//! call of the sentinel runs to its end even if the sentinel disconnects.
+//! hold line leaves half of the process's file descriptors to the RED line. On the RED line, only the pinned sentinel
+//! keeps its connection. If too many connections are not authenticated yet, the oldest of them is dropped. That can be
+//! the sentinel's own handshake. A call of the sentinel runs to its end even if the sentinel disconnects.
 
 use std::future::Future;
 use std::sync::Arc;

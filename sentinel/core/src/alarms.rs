@@ -11,9 +11,9 @@
 //! no such proof exists, and an invalid proof shows nothing, because anyone can make one up. So for two
 //! heads of different sizes, the accuser's claim is enough for a stop.
 //!
-//! Two limits keep an accuser from stopping everything again and again. While the RED of an
-//! alarm *stands* (is not reset), further alarms with the same cause raise no RED. After the reset, the same two
-//! heads raise no second RED.
+//! Such stops have two limits. While the RED of an alarm *stands* (is not reset), further alarms with the same cause
+//! raise no RED. After the reset, the same two heads raise no second RED, as long as the sentinel remembers that alarm.
+//! But an accuser can stop everything again with two other heads.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};

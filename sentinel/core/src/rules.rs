@@ -6,9 +6,9 @@
 //! ```
 //!
 //! The judge in `verdict` calls these rules for each intent. A [`Limit`] can only withhold an intent, and a
-//! [`Tripwire`] can only *trip*, which means that it calls for a RED. So missing evidence never stops an agent,
-//! and a harmful intent always causes a stop. An empty list of allowed resources allows nothing, and a
-//! tripwire without conditions never trips.
+//! [`Tripwire`] can only *trip*, which means that it calls for a RED. So a limit on evidence never stops an agent,
+//! and an intent that trips a tripwire is never merely withheld. An empty list of allowed resources allows nothing,
+//! and a tripwire without conditions never trips.
 //!
 //! A subject *freezes* an intent when it has the journal store the intent. A *case* here is one intent, with
 //! everything that the rules need to judge it.

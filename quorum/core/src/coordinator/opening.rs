@@ -180,8 +180,8 @@ impl Coordinator {
         self.check_current_sheet(now)
     }
 
-    /// Returns the counted votes once they are enough for a decision. Returns `None` while the coordinator waits for
-    /// more votes, and an error if the wait has ended without enough approvals.
+    /// Returns the counted votes once they are enough for a decision, and the wait for the remaining votes has ended.
+    /// Returns `None` while the coordinator waits, and an error if the wait has ended and the votes do not decide.
     pub(super) fn count(&mut self, now: u64) -> Option<Result<Vec<CountedVote>, Abstention>> {
         let opening = self.opening.as_ref()?;
         let votes: Vec<Signed<VoteV1>> = opening.votes.values().cloned().collect();
