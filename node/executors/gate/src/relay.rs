@@ -10,8 +10,7 @@
 //! every push moves too, by compare-and-swap. Once the fence has moved, no earlier push can land.
 //!
 //! A relay that gives up a landing *closes* the fence for that landing's marker. No relay pushes the landing
-//! afterwards.
-//! Only then does a ref that is still at its old commit prove that the landing has *failed*.
+//! afterwards. Only then does a ref that is still at its old commit prove that the landing has *failed*.
 
 use std::pin::pin;
 use std::time::Duration;

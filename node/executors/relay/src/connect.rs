@@ -7,8 +7,7 @@
 //! ```
 //!
 //! The *protection* is the journal's list of the refs to protect. A *rule* is a setting on the forge that enforces it.
-//! A
-//! *fence* is a helper branch that makes delayed pushes fail. Observing the rules gives two texts, which are empty if
+//! A *fence* is a helper branch that makes delayed pushes fail. Observing the rules gives two texts, which are empty if
 //! all is well: the `weakness` says how others could move a protected ref, and `unknown` says what the relay cannot
 //! see.
 

@@ -1,6 +1,5 @@
 //! The configuration of a runner. With a section `[worker]` or `[reviewer]`, the same program is a worker or a
-//! reviewer.
-//! The doc comments of the keys become the reference manual.
+//! reviewer. The doc comments of the keys become the reference manual.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

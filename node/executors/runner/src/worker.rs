@@ -5,7 +5,7 @@
 //!
 //! While no job runs, the runner prepares for later jobs. An *early fetch* gets the history of a repository before its
 //! first check. A *fill* runs a passed check again after its commit has landed, and keeps the home folder as that
-//! check's cache. Only landed commits fill caches, so an unapproved commit cannot influence later checks.
+//! check's cache. Only landed commits fill caches, so an unapproved commit cannot leave files in a cache.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,6 +1,7 @@
 //! The sandbox: runs a check, a setup, or the program of a worker or reviewer under bubblewrap.
 //!
-//! The command sees only the following parts of the runner's machine (the *host*):
+//! These are the main parts of the runner's machine (the *host*) that the command sees. `MOUNTS` in `launch` has the
+//! others, such as the caches and the output file.
 //!
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only

@@ -1,11 +1,9 @@
 //! Reads a pull request whenever it changes, and acts on what it finds. It ends the landing request if the forge
-//! objects.
-//! It submits a request if an account orders a landing. For every other order, it chooses the reply.
+//! objects. It submits a request if an account orders a landing. For every other order, it chooses the reply.
 //!
 //! An *order* is a comment, review or label that asks for a landing, or cancels one. Only orders of *writers*, the
 //! accounts that may write to the repository, have an effect. A *look* is one reading of the pull request and its
-//! orders.
-//! The previous look tells which head an order has meant.
+//! orders. The previous look tells which head an order has meant.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
