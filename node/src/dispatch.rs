@@ -128,7 +128,8 @@ pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentityV1) -
 }
 
 impl Dispatch {
-    /// Records the heartbeat of a worker or reviewer, and returns its jobs. During a stop, only cleanups remain.
+    /// Records the heartbeat of a worker or reviewer, and returns its jobs. Jobs that a stop covers are left out,
+    /// except cleanups.
     pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
         self.take_heartbeat(name, now);
         let duties = authority

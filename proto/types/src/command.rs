@@ -1,5 +1,5 @@
-//! Commands to the journal, as they arrive before any check. Clients send commands, and so do *drivers*: the tasks on
-//! the leading node that submit the next step of an intent or a stop.
+//! Commands to the journal, as they arrive before any check. Clients send commands, and so do *drivers*: the tasks that
+//! submit the next step. The leading node drives an intent, and the actuator drives a stop.
 //!
 //! A command is canonical CBOR. Its signed parts are [`Envelope`]s. Nothing in it is trusted:
 //! `admit` in the journal verifies every envelope, and `decide` compares the signers with the

@@ -42,7 +42,7 @@ impl Nodes {
     /// Returns the open landing requests, as the leader has them, unproven.
     pub async fn queue(&self, request: v1::QueueRequest, time_left: Duration) -> Result<v1::QueueResponse, CallError> {
         // The version of a queue is the digest of its entries, so the digest of no bytes means an empty queue. Only
-        // then may the leader delay its answer to a git gate, because the gate has no step that it must retry.
+        // then does a git gate allow the leader a longer wait, because the gate has no step that it must retry.
         let is_idle = request.is_carrying && request.known_version == Digest::of(&[]).0;
         let wait = idle_wait(is_idle, time_left);
         let ask = async |client: &mut super::Client, it| client.queue(with_wait(it)).await;
