@@ -60,8 +60,7 @@ impl Workload {
     }
 
     /// An agent asks to rebase and land the commit `head`. With `None`, it asks for the exact first commit of the
-    /// branch.
-    /// Returns the request's id.
+    /// branch. Returns the request's id.
     pub(crate) async fn request_commit(
         &self,
         agent: u64,

@@ -1,9 +1,8 @@
 //! Checks after a chaos run whether redlatch has kept its *promises*, which `PROMISES` lists.
 //!
 //! Each check compares the answers that clients have received, the journals of the nodes, and the moves of the
-//! branches.
-//! It reads only the run's record, and does no I/O. A *case* is one thing that a check has examined, and a *finding*
-//! describes a violation.
+//! branches. It reads only the run's record, and does no I/O. A *case* is one thing that a check has examined, and a
+//! *finding* describes a violation.
 //!
 //! One event counts as earlier than another only if the observer has seen its end before the beginning of the other. So
 //! a slow observer may miss a violation, but never reports a false one.

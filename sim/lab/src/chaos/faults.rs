@@ -142,7 +142,8 @@ impl Injector {
         Ok(())
     }
 
-    /// Ends a fault, so that its victims can work again.
+    /// Ends a fault. For `OldDisk`, this restarts the victim with the old image, with which it may refuse to work. For
+    /// `Restart` and `Replace`, this does nothing.
     pub(super) async fn end(&self, injection: &mut Injection) -> Result<(), Failure> {
         let hosts = &self.hosts;
         if let Some(mut tracer) = injection.tracer.take() {

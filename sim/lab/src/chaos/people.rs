@@ -161,8 +161,7 @@ impl People {
     }
 
     /// Proposes the next change that reopens the organism, and returns its intent. Returns `None` if no change is
-    /// needed.
-    /// Fails if it is too early to tell, so that the caller retries.
+    /// needed. Fails if it is too early to tell, so that the caller retries.
     async fn propose_repair(&self, log: &Log) -> Result<Option<IntentDigest>, Failure> {
         let operator = &self.operator.for_call().await?;
         let (epoch, open_stops) = log.read(epoch_and_open_stops);

@@ -47,8 +47,7 @@ use super::system::{self, failed};
 use super::{page, summary};
 
 /// The agents. The first is the free agent, which no RED stops during a fault. Most REDs race the landings of the
-/// second.
-/// The third works on missions.
+/// second. The third works on missions.
 const SUBJECTS: [&str; 5] = ["agent", "agent-2", "agent-3", CHECKED_AGENT, effects::AGENT];
 /// The agent whose branch needs a named check. The second agent also lands on that branch, so the REDs on the second
 /// agent affect a landing queue that two agents share.

@@ -1,6 +1,5 @@
 //! Turns the record of a chaos run into its report: checks each promise, and computes the figures about REDs and
-//! faults.
-//! This module does no I/O.
+//! faults. This module does no I/O.
 //!
 //! Each RED is aimed at a *gap*, the time between two steps of an action. It *hits* the gap in which it is really
 //! latched.

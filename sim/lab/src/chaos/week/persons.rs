@@ -105,8 +105,7 @@ impl Week {
     }
 
     /// Waits until every request in the queue waits for persons. Then reports the requests that have ended to the
-    /// judge.
-    /// Returns the entries that are still in the queue.
+    /// judge. Returns the entries that are still in the queue.
     async fn settle(&mut self) -> Result<Vec<Value>, Halt> {
         let begun = Monotonic::now();
         let mut queue = self.queue().await?;
