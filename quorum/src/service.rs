@@ -223,7 +223,8 @@ fn witnessed(reply: WitnessReply) -> v1::WitnessResponse {
     let result = match reply {
         WitnessReply::Cosigned(line) => Wire::Cosignature(line.to_string()),
         WitnessReply::Last(last) => Wire::Last(last.to_string()),
-        // On the wire, an empty last head asks for a proof from size 0. `Begin` is only used after a recovery.
+        // On the wire, an empty last head asks for a proof from size 0. `Begin` is only used after a recovery,
+        // or by a new witness after the root has replaced lost parties.
         WitnessReply::Begin(0) => Wire::Last(String::new()),
         WitnessReply::Begin(size) => Wire::Begin(size),
         WitnessReply::Refused(why) => {

@@ -8,7 +8,7 @@
 //!   fellows     the latest boot of each peer; the proof that this store was rolled back
 //!   journal     the roster, rules and keys in force, the position in the journal, and whether it counts boots
 //!   witness     the last cosigned head, and the history that the witness has entered
-//!   outbox      the sentinel's latest known beat, which is its signed statement of its outbox of REDs
+//!   outbox      the sentinel's beat (a signed statement of its outbox) with the highest known RED
 //!   grants, subjects, ended, past   see ballot_history.rs
 //! ```
 //!

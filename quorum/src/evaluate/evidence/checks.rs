@@ -115,7 +115,7 @@ async fn judge_tests(
         return Ok(());
     };
     let compared = quarantine.compare_files(check, landing, &base).await?;
-    // In the second run, the runner runs the base's tests against the candidate. The digest of its log proves that run.
+    // In the second run, the runner runs the base's tests against the candidate. It then signs the digest of the log.
     let lacks_second_run =
         signed_base.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
     let missing_run = lacks_second_run.then(|| "the base's tests have not run".to_owned());
