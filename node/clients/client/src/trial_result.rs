@@ -13,7 +13,7 @@ use crate::failure::Failure;
 /// The file in a development organism that has the last [`Trial`].
 pub const FILE: &str = "trial.json";
 
-/// The prefix of each line of a trial's text that is a warning.
+/// The prefix of a warning in a trial's text. The first line states the verdict, and does not have this prefix.
 pub(crate) const WARNING: &str = "WARNING: ";
 
 /// The last line of a trial's text if the command has run in an overlay.

@@ -52,7 +52,7 @@ impl Reports {
     ///
     /// Before this returns a loss, it runs the base once more on this machine, and requires the test in both reports of
     /// the base. So a test whose name or result depends on the time, or on another runner's machine, is not reported as
-    /// lost.
+    /// lost. But if that run fails or has no usable report, the base's first report alone decides.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work.
