@@ -5,8 +5,9 @@
 //!   resolvers, time servers, ssh ports, the administrator's rules ───────────────┴▶ nft ─▶ rules.nft, for the next boot
 //! ```
 //!
-//! The firewall lets the process talk only to the *seats*, which are the parties of the roster, and to the hosts of
-//! `--allow`. The timer keeps the rules up to date when the roster or an address in DNS changes.
+//! The firewall lets the process talk to the *seats*, which are the parties of the roster, and accepts calls from the
+//! hosts of `--allow`. It also allows what the host itself needs, such as DNS, time and ssh, and the administrator's
+//! own rules. The timer keeps the rules up to date when the roster or an address in DNS changes.
 //!
 //! This code runs as root, so it reads no file that the service can write. It keeps its own chain of rosters, and
 //! verifies that chain from the genesis on.

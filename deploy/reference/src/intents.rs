@@ -131,8 +131,8 @@ impl Arm<'_> {
     }
 }
 
-/// Finds the `match` arms in `method` whose patterns begin with `prefix`. An arm with several patterns, as in `A | B =>
-/// value`, gives one `Arm` for each pattern.
+/// Finds the `match` arms in `method` whose patterns begin with `prefix`. An arm with several patterns, as in
+/// `A | B => value`, gives one `Arm` for each pattern.
 fn arms<'a>(source: &'a str, method: &str, prefix: &str) -> Result<Vec<Arm<'a>>> {
     let signature = format!("fn {method}(&self)");
     let parts = source.split_once(&signature).and_then(|(_, rest)| rest.split_once("\n    }\n"));

@@ -1,5 +1,5 @@
-//! Generates the reference page of JSON answers. An *answer* is a type that a command of `redlatch` prints with `-o
-//! json`.
+//! Generates the reference page of JSON answers. An *answer* is a type that a command of `redlatch` prints with
+//! `-o json`.
 //!
 //! The doc comment of each answer begins with the commands that print it, and the page's index is made from those
 //! beginnings. Each answer gets a section, and so does each struct inside an answer.

@@ -1,6 +1,5 @@
 //! Runs a program as the systemd unit of a service would: with the unit's Unix account, variables, home folder and
-//! keys.
-//! `redlatch doctor` uses this to find out what the service itself can do.
+//! keys. `redlatch doctor` uses this to find out what the service itself can do.
 //!
 //! Only root can change the account. Any other caller runs the program as itself.
 

@@ -34,8 +34,7 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
     let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
     let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
     // A time server with a host name may be a pool, whose addresses change. Such traffic can only be allowed by
-    // account.
-    // Add root to these accounts, because some time daemons open their sockets as root.
+    // account. Add root to these accounts, because some time daemons open their sockets as root.
     if clocks.iter().any(|it| Network::parse(it).is_none()) {
         time_servers.accounts.insert(0);
     }

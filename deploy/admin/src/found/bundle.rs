@@ -97,8 +97,7 @@ impl Bundle {
 }
 
 /// Checks that the genesis matches the plan. Builds a genesis from the plan, and compares the values that the plan
-/// states.
-/// The other values are not compared, because they may depend on the release that built the genesis.
+/// states. The other values are not compared, because they may depend on the release that built the genesis.
 fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     let root = genesis.kernel.pinned_external_root_key;
     let planned = genesis::of(plan, root, genesis.created_at, genesis.nonce)?;

@@ -218,8 +218,8 @@ fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
 
 /// Whether the plan at `path` can be replaced by `next` without losing a person's choice. Two things must hold.
 /// Drafting a plan again from the old plan's parties and passkeys must give the same bytes, which shows that it was not
-/// edited.
-/// And `next` must keep the old plan's evidence rule, and its boot policy if that is `alarm`.
+/// edited. And `next` must keep the old plan's evidence rule, apart from default runners, and its boot policy if that
+/// is `alarm`.
 fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let found = file::read_file(path)?;
     let Ok(old) = plan::read(path) else {

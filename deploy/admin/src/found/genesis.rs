@@ -2,7 +2,8 @@
 //!
 //! The organism starts in HUMAN_GATED at epoch 1 and has no grants. Its roster pins two digests for the verifiers, the
 //! sentinel and the actuator: that of the list of allowed builds, and that of the rules that `redlatch install` writes.
-//! The processes compute these digests about themselves, so this module must compute them in the same way.
+//! Only the sentinel has such rules, so the others get the digest of no rules. The processes compute these digests
+//! about themselves, so this module must compute them in the same way.
 //!
 //! A development organism has other first rules. But it uses the same code for the entries of its roster, for the
 //! root's signature and for its trust policy.

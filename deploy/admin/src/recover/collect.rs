@@ -308,8 +308,7 @@ impl Backup {
     }
 
     /// Adds everything that is known now to the findings, and stores the findings and the chosen tail in the backup's
-    /// folder.
-    /// The caller must have verified the `rosters`, from the genesis on.
+    /// folder. The caller must have verified the `rosters`, from the genesis on.
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.

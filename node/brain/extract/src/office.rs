@@ -1,8 +1,7 @@
 //! Reads the text of Word, Excel, PowerPoint and OpenDocument files, which are zip archives of XML.
 //!
 //! A *part* is one file inside such an archive. In the extracted text, each paragraph or spreadsheet row becomes a
-//! line.
-//! Headings, sheets and slides become sections.
+//! line. Headings, sheets and slides become sections.
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};

@@ -35,8 +35,8 @@ pub(super) struct FirewallRequest<'a> {
 
 impl FirewallRequest<'_> {
     /// Loads the firewall's rules, and starts the systemd units that keep them up to date. Returns the files and units
-    /// that have changed.
-    /// Without `--allow` nothing changes, and the result only advises about a missing or outdated firewall.
+    /// that have changed. Without `--allow` nothing changes, and the result only advises about a missing or outdated
+    /// firewall.
     pub(super) fn install(&self) -> Result<Advised<Vec<String>>, Failure> {
         if self.allow.is_empty() {
             let needs_firewall = matches!(self.role, PartyRole::Sentinel | PartyRole::Actuator);

@@ -1,9 +1,8 @@
 //! The rules that tell the module `walk` what the syntax nodes of each language mean.
 //!
 //! In tree-sitter, each node has a *kind*, such as `function_item`, and may fill a *field* of its parent, such as
-//! `name`.
-//! The rules give a node a *class* by its kind, and a *role* by its *place*: its parent's kind and the field it fills.
-//! The rules are written with the names of kinds and fields. On first use, they are turned into a table of
+//! `name`. The rules give a node a *class* by its kind, and a *role* by its *place*: its parent's kind and the field it
+//! fills. The rules are written with the names of kinds and fields. On first use, they are turned into a table of
 //! tree-sitter's numbers, which the walk uses.
 
 use std::num::NonZero;

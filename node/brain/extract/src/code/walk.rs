@@ -1,6 +1,5 @@
 //! Collects a source file's symbols (definitions), references (used names) and imports in one pass over its syntax
-//! tree.
-//! The walk does not recurse, so a deep tree cannot overflow the stack.
+//! tree. The walk does not recurse, so a deep tree cannot overflow the stack.
 //!
 //! The module `grammar` gives each node a *class* by its kind, and a *role* by its place in its parent. The *owner* of
 //! a node is the ancestor whose rule gave that role. For example, a function definition owns the function's name.
