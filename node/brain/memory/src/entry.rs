@@ -245,8 +245,8 @@ pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) 
     let is_as_asked = |body: &Body| {
         let is_previous_id =
             |id: &String| id.parse::<ShortId>().is_ok_and(|id| body.of.as_ref().is_some_and(|it| id.matches(it)));
-        // The brain may fill in two things that the request omits: the soul record that a new one replaces, and
-        // anchors.
+        // If the request omits them, the brain may fill in the anchors, and the soul record that a new one replaces.
+        // Other fields that the brain sets, such as the mission and the time, are not compared.
         body.kind == asked.kind
             && body.author == subject
             && body.minutes == minutes_of(asked)

@@ -279,9 +279,9 @@ fn arguments() -> Option<Arguments> {
     }
 }
 
-/// A definition of the command line that is cheaper to build than [`command`]. It lacks the list of commands in
-/// `--help`, and for `redlatch gate` it has only that command. One landing starts this program several times, and
-/// building the whole definition would take most of each start.
+/// A definition of the command line that is cheaper to build than [`command`], and accepts the same arguments or fewer.
+/// It lacks the list of commands in `--help`, and for `redlatch gate` it has only that command. One landing starts this
+/// program several times, and building the whole definition would take most of each start.
 fn quick_command() -> clap::Command {
     #[cfg(feature = "host")]
     if std::env::args_os().nth(1).is_some_and(|it| it == "gate") {

@@ -1,8 +1,8 @@
 //! `redlatch mission`: the commands for missions. A mission is an agent's piece of work whose steps advance only on
 //! proof.
 //!
-//! Most commands are *acts* of the mission's agent, such as a claim that a step is done. A runner then verifies the
-//! claim.
+//! Most commands are *acts* of the mission's agent, such as a claim that a step is done. A runner or a judge then
+//! verifies the claim.
 //! Here a *branch* is an extra step for something unforeseen, not a git branch, and a *contract* says what a step or
 //! branch must make true and how that is proven. The commands that a person signs are in `person`.
 

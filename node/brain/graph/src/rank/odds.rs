@@ -64,7 +64,8 @@ impl Evidence {
         } else {
             ((377 * score + 245 * self.signals[first].defines).cast_signed() + 61 * support.min(4_000)) / 100 - 3_760
         };
-        // Never abstain if one of the best files has all the terms, or if only the first file defines an asked name.
+        // Never abstain if one of the best files has all the terms. The same holds if only the first file defines an
+        // asked name, and every word of the question is known.
         let support = if coverage == ONE || is_unique {
             i64::MAX
         } else if self.commits < SHORT_HISTORY {
