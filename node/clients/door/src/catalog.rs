@@ -337,8 +337,7 @@ impl Operation {
     }
 
     /// Checks that the key is an agent's, and then does the work. If a stop may explain the result, adds that to the
-    /// reply.
-    /// Some operations run even while the nodes are unavailable, and so without the check.
+    /// reply. Some operations run even while the nodes are unavailable, and so without the check.
     async fn run(&self, door: Arc<Door>, running: Running) -> Reply<Value> {
         let works_without_nodes = match self.effect {
             Effect::Reads | Effect::Asks => true,

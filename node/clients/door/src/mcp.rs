@@ -1,8 +1,7 @@
 //! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
 //!
 //! An agent's *host* (the program that runs the agent) starts this command, and sends one JSON-RPC message on each
-//! line.
-//! The library `rmcp` implements the protocol. This file sits between the host and that library, and checks each
+//! line. The library `rmcp` implements the protocol. This file sits between the host and that library, and checks each
 //! incoming line before the library parses it.
 
 mod digests;

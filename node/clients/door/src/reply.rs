@@ -1,7 +1,8 @@
 //! The form of the reply that an agent gets from every tool, over MCP and REST.
 //!
-//! A reply has a state, and advice on what to do next (`next`). Only redlatch writes these two, so the agent can trust
-//! them. Text that others may have written, such as a log or a comment, goes only into the `untrusted_` members.
+//! A reply has a state, and advice on what to do next (`next`). Only redlatch writes these two, but the arguments of
+//! a suggested call can contain a name from the repository, such as a path. Free text that others may have written,
+//! such as a log or a comment, goes into the `untrusted_` members.
 
 use redlatch_client::answer::Failed;
 use redlatch_client::{ExitCode, Failure, FailureCause};

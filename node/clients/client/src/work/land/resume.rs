@@ -49,8 +49,7 @@ pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Opti
 }
 
 /// Whether an earlier command has rebased or merged this change locally, outside the queue, and still has an open
-/// intent.
-/// The landing must then stay on the direct route, because the queue would not continue that intent.
+/// intent. The landing must then stay on the direct route, because the queue would not continue that intent.
 pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &ObjectId) -> bool {
     if !arguments.rebase && arguments.pull_request.is_none() {
         return false;

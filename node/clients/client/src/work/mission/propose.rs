@@ -149,8 +149,8 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
 }
 
 /// The brief with its defaults filled in. Some defaults, such as the workers, depend on which services run at the
-/// moment.
-/// A renewal and a repeated command take those defaults from the first proposal, so that the brief stays the same.
+/// moment. A renewal and a repeated command take those defaults from the first proposal, so that the brief stays the
+/// same.
 async fn completed(
     file: &BriefFile,
     attempt: &Attempt<'_>,

@@ -94,8 +94,8 @@ impl StepFile {
     /// Adds the seats, the setup command and the required workers to `terms`, which must already list the step's
     /// services.
     ///
-    /// The workers are *required* to prove their readiness if the step names them or has a `setup`. When a mission is
-    /// renewed, they are required exactly if they were in the `proposed` step.
+    /// From `USAGE_LEVEL` on, the workers are *required* to prove their readiness if the step names them or has a
+    /// `setup`. When a mission is renewed, they are required exactly if the `proposed` step required its workers.
     pub(super) fn add_seats(
         &self,
         terms: &mut StepTermsV1,

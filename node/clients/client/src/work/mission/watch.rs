@@ -1,9 +1,8 @@
 //! `mission watch`: polls the nodes for a mission's new events, for the output of the programs that work for it, and
 //! for what it waits for. It relies on the nodes' answers, and checks no receipt.
 //!
-//! A worker or reviewer sends the end of its program's output to the leader when it asks for work. That is a *live
-//! log*:
-//! `end` has the latest bytes, and `offset` says how many bytes came before them.
+//! A worker or reviewer sends the end of its program's output to the leader when it asks for work. That is a
+//! *live log*: `end` has the latest bytes, and `offset` says how many bytes came before them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

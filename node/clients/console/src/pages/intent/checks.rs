@@ -85,8 +85,7 @@ impl Run {
 }
 
 /// The checks of a landing with their concerns. Asks the nodes for the results of named checks, which are in the
-/// journal.
-/// Fetches the intent's other evidence from the repository.
+/// journal. Fetches the intent's other evidence from the repository.
 pub(super) async fn content(
     client: &Client,
     intent: &SovereignActionIntentV1,
