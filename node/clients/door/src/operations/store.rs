@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use crate::words::Key;
 
-/// How long an unchanged record is kept. A landing's intent expires much sooner.
+/// How long an unchanged record is kept. A landing's request in the queue lives for the same seven days.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The folder for the landings of one agent.
