@@ -81,7 +81,9 @@ pub(crate) fn built(request: &RequestedV1, commit: Bytes, change: Digest) -> Bui
 /// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.
 /// For any other request, the two trees are merged byte by byte.
 pub(crate) fn build(request: &RequestedV1, onto: &Bytes) -> BuildResult {
-    let (requested, below, is_exact) = (&request.head.0[..], &onto.0[..], request.method == LandingMethod::Exact);
+    let requested = &request.head.0[..];
+    let below = &onto.0[..];
+    let is_exact = request.method == LandingMethod::Exact;
     if is_exact && *onto == request.base {
         return built(request, request.head.clone(), Digest::ZERO);
     }

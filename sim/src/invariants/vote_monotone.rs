@@ -34,7 +34,9 @@ fn check(history: &History) -> Result<(), String> {
 
 fn check_disk(events: &[DiskEvent]) -> Result<(), String> {
     let (mut last_vote, mut last_leader): (Option<VoteSeen>, Option<VoteSeen>) = (None, None);
-    let (mut is_replaced, mut may_vote, mut has_voted_since_replacement) = (false, false, false);
+    let mut is_replaced = false;
+    let mut may_vote = false;
+    let mut has_voted_since_replacement = false;
     for event in events {
         match event {
             DiskEvent::Replaced => {
