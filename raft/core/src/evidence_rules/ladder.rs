@@ -234,7 +234,7 @@ impl Authority {
             lacks.extend(self.needs_drill().then_some(Missing::Rollback));
             let candidate = self.candidate_for_mode(governance, mode);
             let lack = candidate.and_then(|it| self.check_candidate(governance, it)).err();
-            lacks.extend(lack.filter(|it| *it != Missing::Drill));
+            lacks.extend(lack.filter(|it| !matches!(it, Missing::Drill | Missing::Rollback)));
         }
         lacks
     }

@@ -51,6 +51,16 @@ fn persons_remove_a_required_rule_only_after_the_root_has_lifted_it() {
 }
 
 #[test]
+fn the_report_on_the_highest_tier_lists_a_missing_rollback_once() {
+    let mut world = with_required_rule();
+    world.raise_level(TEAM_LEVEL);
+    let mut grant = world.held_grant("agent").grant.clone();
+    grant.max_tier = Tier::A4;
+    let (_, lacks) = world.ledger().cases.next_tier(&world.state.authority, &grant).unwrap();
+    assert_eq!(lacks.iter().filter(|it| **it == Missing::Rollback).count(), 1, "{lacks:?}");
+}
+
+#[test]
 fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
     for (level, has_rule, is_accepted) in
         [(FOUNDED_RULE_LEVEL, true, true), (FOUNDED_RULE_LEVEL, false, false), (FOUNDED_RULE_LEVEL - 1, true, false)]
