@@ -121,7 +121,7 @@ impl<'a> Resolver<'a> {
             for name in namespaces(&files[id].path, Some(language), content) {
                 resolver.namespaces.entry(name).or_default().push(id);
             }
-            let project = folder(&files[id].path).trim_end_matches("Properties");
+            let project = folder(&files[id].path).trim_end_matches("Properties").trim_end_matches('/');
             let global = content.imports.lines().filter_map(|it| it.strip_prefix("global:"));
             resolver.global_imports.extend(global.map(|it| (project, it)));
         }
@@ -240,7 +240,8 @@ impl<'a> Resolver<'a> {
         let mut names = BTreeSet::from_iter(own.iter().copied().chain(content.imports.lines()).chain([""]));
         if self.languages[id] == Some(Language::CSharp) {
             names.extend(own.into_iter().flat_map(beginnings));
-            let global = self.global_imports.iter().filter(|(project, _)| path.starts_with(*project));
+            let is_in = |project: &str| project.is_empty() || beginnings(path).any(|it| it == project);
+            let global = self.global_imports.iter().filter(|(project, _)| is_in(project));
             names.extend(global.map(|&(_, namespace)| namespace));
         }
         names.into_iter().filter_map(|it| self.namespaces.get(it).map(Vec::as_slice)).collect()
@@ -270,7 +271,10 @@ impl<'a> Resolver<'a> {
         let anchored = match (language, first) {
             (Some(Language::Go | Language::CSharp) | None, _) => return Vec::new(),
             (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
-            (Some(Language::Rust), "super") => kinds::join(own, &target.replace("super", "..")),
+            (Some(Language::Rust), "super") => {
+                let parts = Vec::from_iter(target.split('/').map(|it| if it == "super" { ".." } else { it }));
+                kinds::join(own, &parts.join("/"))
+            }
             (Some(Language::Rust), "crate") => {
                 beginnings(own).find(|it| kinds::file_name(it) == "src").and_then(|root| kinds::join(root, rest))
             }

@@ -164,6 +164,25 @@ fn imports_choose_between_files_that_define_the_same_name() {
 }
 
 #[test]
+fn an_import_matches_only_whole_names_of_modules_and_projects() {
+    let project = Project::new();
+    let files = [
+        ("src/user.rs", "use super::supervisor::open;\nfn run() { open(); }"),
+        ("src/supervisor.rs", "pub fn open() {}"),
+        ("Shop/Usings.cs", "global using New;"),
+        ("Shop/Cart.cs", "class Cart { Key key; }"),
+        ("ShopOld/Basket.cs", "using Old;\nclass Basket { Key key; }"),
+        ("New/Key.cs", "namespace New;\nclass Key {}"),
+        ("Old/Key.cs", "namespace Old;\nclass Key {}"),
+    ];
+    project.commit("Begin", &files);
+    let snapshot = project.snapshot();
+    assert_eq!(dependencies(&snapshot, "src/user.rs"), ["src/supervisor.rs"]);
+    assert_eq!(dependencies(&snapshot, "Shop/Cart.cs"), ["New/Key.cs"]);
+    assert_eq!(dependencies(&snapshot, "ShopOld/Basket.cs"), ["Old/Key.cs"]);
+}
+
+#[test]
 fn a_moved_file_keeps_its_history() {
     let project = Project::new();
     project.commit("Begin", &[]);
