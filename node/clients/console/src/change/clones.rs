@@ -233,6 +233,9 @@ impl Repository {
     /// Creates the clone, unless it exists. The last step writes a git object for the empty file, so a clone that has
     /// this object is complete.
     async fn create(&self) -> Result<(), Failure> {
+        // Two runs of `git init` in one folder can fail. The clone's own lock would make a page wait for a long fetch.
+        static CREATION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+        let _only_creation = CREATION.lock().await;
         if self.list(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
             return Ok(());
         }

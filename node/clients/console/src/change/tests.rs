@@ -216,6 +216,21 @@ async fn shows_only_the_log_with_the_signed_digest() {
 }
 
 #[tokio::test]
+async fn shows_several_logs_at_once_before_the_clone_exists() {
+    let mut source = Source::new("sha256");
+    let mut queries = Vec::new();
+    for number in 0..16 {
+        let log = format!("log {number}\n");
+        let digest = Digest::of(log.as_bytes());
+        source.commit("a log", &[("log", &log)]);
+        source.git(&["update-ref", &format!("{LOGS}{digest}"), ":log"]);
+        queries.push(source.range.query().with("format", "sha256").with("digest", digest));
+    }
+    let answers = futures::future::join_all(queries.iter().map(|it| load(&source.context, "log", it))).await;
+    assert!(answers.iter().all(Result::is_ok));
+}
+
+#[tokio::test]
 async fn shows_a_log_from_its_archive() {
     let mut source = Source::new("sha256");
     let digest = Digest::of(b"an old log\n");
