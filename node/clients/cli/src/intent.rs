@@ -8,6 +8,7 @@ use redlatch_client::answer::{LiveIntent, LiveIntents, Submitted};
 use redlatch_client::intent::{self, NOT_WANTED};
 use redlatch_client::lookup::ShortId;
 use redlatch_model::view::shorten;
+use redlatch_terminal::output::progress::short_id;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::{EventId, Name, SubjectId};
 
@@ -125,7 +126,7 @@ fn row(intent: &LiveIntent) -> Vec<String> {
     };
     let change = format!("{}: {}", intent.action, intent.change);
     vec![
-        intent.intent.clone(),
+        short_id(&intent.intent),
         // Avoid the journal's word `frozen`, which a reader would take to mean "stopped".
         if intent.stage == "frozen" { "undecided".to_owned() } else { intent.stage.clone() },
         intent.decided_by.clone(),
@@ -167,6 +168,7 @@ mod tests {
         assert!(shown.contains("may be missing"), "{shown}");
         let words = ["undecided", "1 of 2", "deputy", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+        assert_eq!(row(&intent("frozen"))[0], "1a".repeat(6));
         for stage in ["committed", "void"] {
             assert_eq!(row(&intent(stage))[3], "", "{stage}");
         }

@@ -335,7 +335,22 @@ pub fn short(text: &str) -> String {
     if is_digest { format!("{}…", &text[..12]) } else { text.to_owned() }
 }
 
-/// Describes a ground, which is a numbered stop: its number, its cause and its scopes.
+/// Quotes the name in `FILE changes NAME of line 8`, so that a name such as `equal` does not read as part of the sentence.
+/// This is done here and not in the finding itself, whose words must stay the same: an approval survives a repeated
+/// check only if the findings are unchanged.
+pub fn quote_item(finding: &str) -> String {
+    let Some((change, line)) = finding.rsplit_once(" of line ") else {
+        return finding.to_owned();
+    };
+    match change.rsplit_once(' ') {
+        Some((start, name)) if name != "statement" && !name.ends_with(['\'', '"', '`']) => {
+            format!("{start} `{name}` in line {line}")
+        }
+        _ => format!("{change} in line {line}"),
+    }
+}
+
+/// Describes a stop: its number, its cause and its scopes.
 fn ground_words(ground: &Ground) -> String {
     let scopes: Vec<String> = ground
         .scopes

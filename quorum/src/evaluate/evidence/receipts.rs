@@ -58,7 +58,7 @@ impl Receipts {
     pub(super) fn missing(&self, passed: usize) -> Option<String> {
         (passed < self.min).then(|| {
             let needed = self.min;
-            format!("{passed} passed gate receipts by configured runners; {needed} are needed")
+            format!("too few passed results of checks from configured runners: {passed} of {needed}")
         })
     }
 }

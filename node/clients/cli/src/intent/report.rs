@@ -22,7 +22,7 @@ pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
     let steps = report.leaves.iter().map(step).collect();
     let tables = [
         if lists_votes { votes(decision) } else { Default::default() },
-        (vec!["VERIFIERS", "EVALUATOR", "FOUND"], findings(decision)),
+        (vec!["VERIFIERS", "RULES", "FOUND"], findings(decision)),
         (vec!["JOURNAL ENTRY", "STEP", "RECEIPT", "TIME"], steps),
     ];
     let mut text = output::lines(&head(report, lists_votes));
@@ -79,7 +79,7 @@ fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)>
     if !report.missing.is_empty() {
         pairs.push(("missing", report.missing.join("; ")));
     }
-    pairs.extend(decision.notes.iter().map(|note| ("note", note.clone())));
+    pairs.extend(decision.notes.iter().map(|note| ("note", describe::quote_item(note))));
     pairs.extend(report.next.iter().map(|next| ("next", next.clone())));
     pairs
 }
@@ -164,16 +164,15 @@ fn step(leaf: &IntentLeaf) -> Vec<String> {
     ]
 }
 
-/// The journal's word for a step, with its meaning if that is not obvious.
+/// A step in plain words. The journal's own words would mislead: a reader takes `frozen` to mean "stopped".
 fn step_name(event: &EventView) -> String {
-    let word = describe::word(event);
     match event {
-        // Avoid the journal's word `frozen`, which a reader would take to mean "stopped".
         EventView::Frozen { .. } => "proposed".to_owned(),
-        EventView::Prepared { .. } => format!("{word}: the approval is used up"),
-        EventView::Committed { .. } => format!("{word}: the decision is final"),
-        EventView::EffectReported { .. } => format!("{word}: its outcome is recorded"),
-        _ => word,
+        EventView::Authorized { .. } => "approved".to_owned(),
+        EventView::Prepared { .. } => "approval used up".to_owned(),
+        EventView::Committed { .. } => "decision final".to_owned(),
+        EventView::EffectReported { .. } => "outcome recorded".to_owned(),
+        _ => describe::word(event),
     }
 }
 
@@ -234,6 +233,13 @@ mod tests {
         assert!(!text.contains("not proven"), "{text}");
         let text = of(&report("declined", "declined by bob: too late", true), false);
         assert!(text.starts_with("state       declined by bob: too late"));
+    }
+
+    #[test]
+    fn sets_the_name_of_a_changed_test_apart() {
+        let mut report = report("undecided", "", true);
+        report.decision.notes = vec!["persons decide: check test: a.py changes equal of line 13".to_owned()];
+        assert!(of(&report, false).contains("a.py changes `equal` in line 13"));
     }
 
     #[test]

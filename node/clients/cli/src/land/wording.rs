@@ -1,6 +1,7 @@
 //! Rewords the messages about checks and refusals for the short output of `land`. Receipts and the journal keep the
 //! original words, and `--verbose` and JSON show those. A *finding* is one remark of a runner about a check's run.
 
+use redlatch_client::describe::quote_item;
 use redlatch_client::{Failure, FailureCause};
 use redlatch_terminal::output::progress::short_id;
 use redlatch_types::Name;
@@ -33,21 +34,6 @@ pub(super) fn check_line(name: &Name, state: &str) -> String {
         None => state.to_owned(),
     };
     format!("check \"{name}\" {words}")
-}
-
-/// Quotes the name in `FILE changes NAME of line 8`, so that a name such as `equal` does not read as part of the sentence.
-/// This is done here and not in the finding itself, whose words must stay the same: an approval survives a repeated
-/// check only if the findings are unchanged.
-fn quote_item(finding: &str) -> String {
-    let Some((change, line)) = finding.rsplit_once(" of line ") else {
-        return finding.to_owned();
-    };
-    match change.rsplit_once(' ') {
-        Some((start, name)) if name != "statement" && !name.ends_with(['\'', '"', '`']) => {
-            format!("{start} `{name}` in line {line}")
-        }
-        _ => format!("{change} in line {line}"),
-    }
 }
 
 /// Shortens `RUNNER after 1 s: FINDING; FINDING` to the duration and the reworded findings. `None` for any other text.

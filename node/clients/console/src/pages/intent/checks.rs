@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use maud::{Markup, html};
 use redlatch_client::Client;
+use redlatch_client::describe::quote_item;
 use redlatch_client::in_force::InForce;
 use redlatch_gate::push::EVIDENCE;
 use redlatch_types::records::{
@@ -141,7 +142,7 @@ fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Ve
                 NoteKind::Repeat => { "This call may run the action " (name) " a second time." }
                 NoteKind::Owners => { "This change needs owners in " (name) "." }
             }
-            @if kind.is_warning() { @for it in &texts { div { (quoted(it.as_str())) } } }
+            @if kind.is_warning() { @for it in &texts { div { (quoted(&quote_item(it.as_str()))) } } }
         }
     };
     grouped.into_iter().filter(|((kind, _), _)| is_shown(*kind)).map(concern).collect()
@@ -213,7 +214,7 @@ mod tests {
             paths_digest: Digest::ZERO,
             log_digest_optional: Some(log),
             failure_optional: Some(TestFinding::lossy("test_adds")),
-            change_optional: Some(TestFinding::lossy("test_sums")),
+            change_optional: Some(TestFinding::lossy("a.py changes equal of line 13")),
         };
         let checked = CheckedV1 {
             definition_digest: Digest::ZERO,
@@ -231,7 +232,7 @@ mod tests {
             ..world.intent(digest)
         };
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
-        assert!(["test_adds", "test_sums"].iter().all(|it| shown.concerns[0].0.contains(it)));
+        assert!(["test_adds", "changes `equal` in line 13"].iter().all(|it| shown.concerns[0].0.contains(it)));
         assert!(shown.checks.unwrap().0.contains(&log.to_string()));
     }
 }
