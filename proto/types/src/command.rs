@@ -219,7 +219,7 @@ pub struct PolicyAuthorization {
     pub receipts: Vec<Envelope>,
 }
 
-/// Body of `Authorize`: GREEN, the opened votes, their seal sheet and the quorum's decision.
+/// Body of `Authorize`: GREEN, the opened votes, their seal list and the quorum's decision.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Authorization {
@@ -232,7 +232,7 @@ pub struct Authorization {
     /// Opened votes, ascending by voter.
     #[n(2)]
     pub votes: Vec<Envelope>,
-    /// The sheet with the votes' seals.
+    /// The list of the votes' seals.
     #[n(3)]
     pub sheet: SealSheetV1,
     /// The decision, signed with the group key.

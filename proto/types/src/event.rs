@@ -72,11 +72,11 @@ pub enum GroundCause {
     RootAct(#[n(0)] u64),
 }
 
-/// A ground is one stop: it says which scopes are frozen, and why. It lasts until persons name it in a reset.
+/// One stop: it says which scopes are frozen, and why. It lasts until persons name it in a reset.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Ground {
-    /// Number of the ground.
+    /// Number of the stop.
     #[n(0)]
     pub number: GroundNumber,
     /// The frozen scopes, ascending.
@@ -234,10 +234,10 @@ pub enum Event {
     /// The quorum's key is void. The verifiers must confirm a new one.
     #[n(33)]
     QuorumKeyVoided(#[n(0)] KeyEpoch),
-    /// A reset cleared these grounds.
+    /// A reset ended these stops.
     #[n(34)]
     GroundsReset(#[n(0)] Vec<GroundNumber>),
-    /// The offline root acted. There is no ground if the act only added builds.
+    /// The offline root acted. There is no stop if the act only added builds.
     #[n(35)]
     RootActed(#[n(0)] Box<RootActV1>, #[n(1)] Option<Ground>, #[n(2)] Envelope),
     /// Commands of this feature level are allowed.
@@ -354,7 +354,7 @@ pub struct QuorumBasis {
     /// The votes.
     #[n(0)]
     pub votes: Vec<Envelope>,
-    /// The sheet with the votes' seals.
+    /// The list of the votes' seals.
     #[n(1)]
     pub sheet: SealSheetV1,
     /// The quorum's decision.

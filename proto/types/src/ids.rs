@@ -95,7 +95,7 @@ number_id! {
     MarkerNumber;
     /// Number of a RED latch.
     LatchNumber;
-    /// Number of a ground: the reason for which a scope is frozen.
+    /// Number of a stop.
     GroundNumber;
     /// Version of the `AutonomyEpoch` record. Raising it voids all earlier capabilities.
     AutonomyEpoch;

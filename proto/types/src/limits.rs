@@ -192,7 +192,7 @@ pub const MISSION_STEPS_MAX: usize = 128;
 pub const MISSION_BRANCHES_MAX: usize = 32;
 /// Branches of one mission that are open one inside the other.
 pub const MISSION_NESTED_BRANCHES_MAX: usize = 8;
-/// Places, contacts or verifiers in one list of a mission.
+/// Repositories and hosts, contacts or verifiers in one list of a mission.
 pub const MISSION_LISTED_MAX: usize = 64;
 /// Bytes of one command about a mission, with its texts.
 pub const MISSION_BYTES_MAX: usize = 64 * 1_024;

@@ -157,7 +157,7 @@ pub(crate) struct Claim {
     /// Explanation, for people.
     #[arg(long, value_name = "TEXT", default_value = "")]
     note: String,
-    /// A repository, host or exporter that was used; may be repeated. The place of the step always counts.
+    /// A repository, host or exporter that was used; may be repeated. The step's own always counts.
     #[arg(long = "used", value_name = "NAME")]
     used: Vec<String>,
 }
@@ -224,7 +224,7 @@ pub(crate) struct ContractOptions {
     /// Repository or host of the target. Not needed if the subject may use only one repository.
     #[arg(long, value_name = "NAME")]
     place: Option<String>,
-    /// A runner that may verify; may be repeated. Default: all runners of the place.
+    /// A runner that may verify; may be repeated. Default: all runners of the repository or host.
     #[arg(long = "verifier", value_name = "NAME")]
     verifiers: Vec<String>,
 }

@@ -109,7 +109,7 @@ enum Kind {
         /// What went wrong, and how it was repaired.
         #[arg(long)]
         cause: String,
-        /// Number of a ground to reset, from `redlatch governance`; may be repeated. Default: all.
+        /// Number of a stop to reset, from `redlatch governance`; may be repeated. Default: all.
         #[arg(long = "ground", value_name = "NUMBER")]
         grounds: Vec<u64>,
     },

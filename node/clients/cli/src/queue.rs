@@ -26,8 +26,8 @@ enum QueueCommand {
         /// Id of the request. The first digits are enough.
         request: ShortId,
     },
-    /// Take a request out of the queue. An agent can remove only its own. From feature level 11 on, work that a person
-    /// has removed needs an approval before it can land.
+    /// Take a request out of the queue. An agent can remove only its own. Work that a person has removed needs an
+    /// approval before it can land.
     Remove {
         /// Id of the request. The first digits are enough.
         request: ShortId,

@@ -49,7 +49,7 @@ pub(crate) struct Definition {
     #[serde(default)]
     pub(crate) changes_nothing: bool,
     /// The journal refuses a call while the same one is open or unknown, and for this time after it was done. Write a
-    /// number and `s`, `m`, `h` or `d`, up to `"366d"`. It needs feature level 11.
+    /// number and `s`, `m`, `h` or `d`, up to `"366d"`.
     pub(crate) once_within: Option<String>,
     /// The arguments and inputs that make two calls the same for `once_within`. Without this key, all of them count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -220,7 +220,7 @@ pub enum RosterPayload {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ResetPayload {
-    /// The grounds (stops) to end, ascending: all reasons for which the scope is frozen.
+    /// The stops to end, ascending: all that cover the scope.
     #[n(0)]
     pub grounds: Vec<GroundNumber>,
     /// What went wrong and how it was repaired, for people and for the sentinel.

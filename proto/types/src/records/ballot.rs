@@ -88,7 +88,7 @@ impl SealedVoteV1 {
     }
 }
 
-/// One line of a seal sheet: a voter and its seal.
+/// One line of a seal list: a voter and its seal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SealLine {
@@ -100,7 +100,7 @@ pub struct SealLine {
     pub seal: Digest,
 }
 
-/// The fixed set of seals of one ballot. Only votes on this sheet ever count.
+/// The seal list: the fixed set of seals of one ballot. Only votes on this list ever count.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SealSheetV1 {
@@ -113,7 +113,7 @@ pub struct SealSheetV1 {
 }
 
 impl SealSheetV1 {
-    /// The sheet's digest. Equal seals give an equal digest.
+    /// The list's digest. Equal seals give an equal digest.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }

@@ -51,7 +51,7 @@ pub struct AgentQuorumDecisionV1 {
     /// Digest of the grant.
     #[n(11)]
     pub applicable_grant_digest: Digest,
-    /// Digest of the seal sheet.
+    /// Digest of the seal list.
     #[n(12)]
     pub seal_sheet_digest: Digest,
     /// Roster of the ballot.
@@ -67,7 +67,7 @@ pub struct AgentQuorumDecisionV1 {
     /// only a decision that lists it here, so the share of any other verifier cannot be used.
     #[n(16)]
     pub signers: Vec<VerifierId>,
-    /// Seals of the sheet whose votes were not opened for this decision, ascending by voter. Each
+    /// Listed seals whose votes were not opened for this decision, ascending by voter. Each
     /// of these voters has cast a vote. If one opens its vote later, anyone can compare it with the
     /// seal.
     #[n(17)]

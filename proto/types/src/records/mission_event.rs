@@ -225,7 +225,7 @@ pub enum MissionChange {
     /// The mission has received the slot: the right to work, which one mission holds at a time.
     #[n(4)]
     Opened,
-    /// The agent claimed this value, and used these places.
+    /// The agent claimed this value, and used these repositories and hosts.
     #[n(5)]
     Claimed(#[n(0)] Digest, #[n(1)] Vec<Name>),
     /// The evidence with this digest proves the current contract.

@@ -160,7 +160,7 @@ pub struct PanelTermsV1 {
     /// The hosts of the providers that may see the code.
     #[n(3)]
     pub hosts: Vec<Name>,
-    /// The repository that the agents read: the place of the contract.
+    /// The repository that the agents read, which the contract names.
     #[n(4)]
     pub repository: Name,
 }

@@ -28,8 +28,8 @@ pub(crate) enum NodeCommand {
     },
     /// Create the keys, certificate and configuration of a new node (development organisms only).
     New(node::New),
-    /// Propose a node that you have configured by hand, as a learner without a vote. From feature level 9 on, `admit`
-    /// also writes its configuration.
+    /// Propose a node that you have configured by hand, as a learner without a vote. `admit` also writes its
+    /// configuration.
     Join {
         /// Output of `node describe` from the node's host.
         file: PathBuf,

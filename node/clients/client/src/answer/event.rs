@@ -342,7 +342,7 @@ pub enum EventView {
     },
     /// Persons have reset a stop.
     GroundsReset {
-        /// The grounds, or numbered stops, that were reset.
+        /// The numbers of the stops that were reset.
         grounds: String,
     },
     /// The journal has applied an act of the root.

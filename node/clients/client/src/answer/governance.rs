@@ -267,7 +267,7 @@ pub struct GovernedDecider {
     pub needs_second_key: bool,
 }
 
-/// A ground: a numbered reason why something is frozen until people reset it.
+/// A numbered stop, which lasts until persons reset it.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GovernedGround {
     /// Its number.

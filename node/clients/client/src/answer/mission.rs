@@ -169,7 +169,7 @@ pub struct MissionReport {
     pub spent: Decimal,
     /// The repositories and hosts that the mission may use.
     pub places: Vec<String>,
-    /// The places that it has used.
+    /// The repositories and hosts that it has used.
     pub used: Vec<String>,
     /// Its steps.
     pub steps: Vec<MissionContract>,

@@ -41,7 +41,7 @@ pub struct Check {
     pub time_limit: u64,
     /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
     pub runners: Vec<String>,
-    /// Patterns of the files and folders that define the check. From feature level 11 on, the list can end with
+    /// Patterns of the files and folders that define the check. The list can end with
     /// `/protection=scripts` or `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,

@@ -68,7 +68,7 @@ pub struct Claim {
     pub absent: bool,
     /// Explanation, for people.
     pub note: String,
-    /// Repositories, hosts and exporters that were used. The place of the step always counts.
+    /// Repositories, hosts and exporters that were used. The step's own always counts.
     pub used: Vec<String>,
 }
 

@@ -81,7 +81,7 @@ pub(super) struct StepFile {
     expected: Option<String>,
     /// Repository or host of the target. Default: the host of a URL, or the agent's only repository.
     place: Option<String>,
-    /// The runners that may verify the step. Default: all runners of the place.
+    /// The runners that may verify the step. Default: all runners of the repository or host.
     verifiers: Vec<String>,
     /// The task for a worker. Without `land`, the result lands on the repository's default branch. If the client cannot
     /// find out which branch that is, it warns and uses `main`.
@@ -115,9 +115,9 @@ pub(super) struct StepFile {
     pub(super) chair: Option<String>,
     /// The panel's question on a step without work. Default: the claim.
     pub(super) ask: Option<String>,
-    /// What the programs may reach besides their providers. Needs feature level 10.
+    /// What the programs may reach besides their providers.
     pub(super) hosts: Vec<String>,
-    /// Whether providers may search the web and fetch pages. Needs feature level 10.
+    /// Whether providers may search the web and fetch pages.
     pub(super) fetch_tools: bool,
 }
 
@@ -156,7 +156,7 @@ pub struct ContractOptions {
     pub expected: Option<String>,
     /// Repository or host of the target. Not needed if the subject may use only one repository.
     pub place: Option<String>,
-    /// The runners that may verify. Default: all runners of the place.
+    /// The runners that may verify. Default: all runners of the repository or host.
     pub verifiers: Vec<String>,
 }
 
