@@ -157,7 +157,7 @@ pub(crate) struct Claim {
     /// Explanation, for people.
     #[arg(long, value_name = "TEXT", default_value = "")]
     note: String,
-    /// A repository, host or exporter that was used; may be repeated. The step's own always counts.
+    /// A repository, host or exporter that was used; may be repeated. The step's repository or host always counts.
     #[arg(long = "used", value_name = "NAME")]
     used: Vec<String>,
 }

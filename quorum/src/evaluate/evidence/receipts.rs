@@ -58,7 +58,7 @@ impl Receipts {
     pub(super) fn missing(&self, passed: usize) -> Option<String> {
         (passed < self.min).then(|| {
             let needed = self.min;
-            format!("too few passed results of checks from configured runners: {passed} of {needed}")
+            format!("configured runners have passed too few checks: {passed} of {needed}")
         })
     }
 }

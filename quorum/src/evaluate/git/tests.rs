@@ -522,7 +522,7 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     for (bytes, says) in [
         (other_commit, "for another candidate"),
         (failed, "the command failed"),
-        (stranger, "too few passed results of checks from configured runners: 0 of 1"),
+        (stranger, "configured runners have passed too few checks: 0 of 1"),
         (other_epoch.to_canonical(), "for another organism or epoch"),
         (unsigned, "it is not a signed record"),
         (altered, "signature is not valid"),

@@ -4,14 +4,13 @@ use std::fs;
 use std::sync::Arc;
 
 use redlatch_client::git::Git;
+use redlatch_gate::push::LOGS;
 use redlatch_types::Bytes;
 use redlatch_types::records::{GitRef, Text};
 use tempfile::TempDir;
 
 use super::clones::Clones;
 use super::view::Change;
-use redlatch_gate::push::LOGS;
-
 use super::*;
 
 /// A repository with one commit, and a console that knows it.

@@ -41,8 +41,8 @@ pub struct Check {
     pub time_limit: u64,
     /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
     pub runners: Vec<String>,
-    /// Patterns of the files and folders that define the check. The list can end with
-    /// `/protection=scripts` or `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
+    /// Patterns of the files and folders that define the check. The list can end with `/protection=scripts` or
+    /// `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,
     /// The command that installs the dependencies. It has the host's network only if the runner sets

@@ -68,7 +68,7 @@ pub struct Claim {
     pub absent: bool,
     /// Explanation, for people.
     pub note: String,
-    /// Repositories, hosts and exporters that were used. The step's own always counts.
+    /// Repositories, hosts and exporters that were used. The step's repository or host always counts.
     pub used: Vec<String>,
 }
 
