@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{CheckTry, CommitChecks};
 use redlatch_client::checks::CheckedCommit;
+use redlatch_client::describe::quote_item;
 use redlatch_client::escape;
 use redlatch_client::lookup::ShortId;
 use redlatch_terminal::{Common, Done, output};
@@ -75,7 +76,8 @@ fn table(answer: &CommitChecks) -> String {
     let row = |it: &CheckTry| {
         let runner = it.runner.clone().unwrap_or_default();
         let log = it.log_digest.clone().unwrap_or_default();
-        vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, it.findings.join("; ")]
+        let findings = Vec::from_iter(it.findings.iter().map(|it| quote_item(it)));
+        vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
     let cut_note = if answer.is_cut { "the commit has more tries than these\n" } else { "" };
