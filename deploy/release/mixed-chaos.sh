@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs `redlatch chaos` of the older build. Each node takes one of the two builds at each start, by chance.
+# Runs `redlatch chaos` of the older build, which is release 1.1.0 or a later one. The organism keeps that build's feature
+# level. Each node takes one of the two builds at each start, by chance.
 #
 #   deploy/release/mixed-chaos.sh OLD NEW [OPTION]...      two folders with binaries; options go to `redlatch chaos`
 set -euo pipefail

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs two builds in one organism, at the feature level of the older build. See docs/internals/development.md.
+# Runs two builds in one organism, at the feature level of the older build, and then finishes the upgrade. The older
+# build is release 1.1.0 or a later one. See docs/internals/development.md.
 #
 #   deploy/release/mixed.sh OLD NEW      two folders with the binaries of redlatch
 set -Eeuo pipefail
@@ -100,3 +101,12 @@ for build in old new; do
     use "$build"
     verify_journal "by-$build"
 done
+
+# The raise changes nothing if both builds have the same level.
+use new "${nodes[@]}" "${parties[@]}"
+eventually tool upgrade check
+supported_level="$(tool -o json upgrade check | jq -r .supported_level)"
+tool raise-level >/dev/null
+eventually has_status ".state == \"green\" and .feature_level == \"$supported_level\""
+land "after the upgrade, at level $supported_level"
+verify_journal upgraded

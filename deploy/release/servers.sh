@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Founds a production organism on seven servers with the previous release. While pull requests land, today's playbook
-# upgrades it, and the operator raises its level. Needs what tests/interop/servers.sh needs.
+# Founds a production organism on seven servers with release 1.1.0 or a later one. While pull requests land, today's
+# playbook upgrades it, and the operator raises its level. Needs what tests/interop/servers.sh needs.
 #
 #   deploy/testing/interop.sh deploy/release/servers.sh OLD NEW      two folders with the packages of redlatch
 # shellcheck source=/dev/null disable=SC2154 # The files of tests/interop set the variables.
@@ -28,6 +28,8 @@ founds_with_the_old_release() {
     local fingerprint person job
     use_packages "$old"
     cp tool/usr/share/doc/redlatch/examples/inventory.yml .
+    # Only Anna runs a console, and an unmapped account would need Ben too.
+    sed -i "s/{others: guest}/{others: guest, account: $(api agent GET user | jq .id)=guest}/" inventory.yml
     enrol_person anna && enrol_person ben
     expect 0 'servers: at least 7' play found
     fingerprint="$(unshare --net redlatch -o json found sign public/founding.toml --root media/a --root media/b \
@@ -88,12 +90,9 @@ backs_up() {
     redlatch snapshot verify backups/acme >verified.log 2>&1 || fail 'the backup does not verify'
 }
 
-# Follows the changelog's steps.
+# The raise changes nothing if both builds have the same level.
 raise_level() {
-    local intent level
-    # Only Anna runs a console, and at level 11 an unmapped account needs Ben too.
-    intent="$(olga -o json propose forge --repository demo --others guest --account "$(api agent GET user | jq .id)=guest" | jq -r .intent)"
-    await in_force ask .state intent show "$intent"
+    local level
     olga upgrade check
     level="$(ask .supported_level upgrade check)"
     backs_up
