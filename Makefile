@@ -62,7 +62,7 @@ docs: ## generates the reference, and builds the manual as a site with search an
 	@deploy/prerequisites.sh
 	@deploy/docs.sh $(ARGS)
 
-check: ## checks formatting, lints, dependencies and public items; no file changes (ARGS="STEP...": see deploy/lint/check.sh)
+check: ## checks formatting, lints and dependencies; no file changes (ARGS="STEP...": see deploy/lint/check.sh)
 	@deploy/prerequisites.sh
 	@deploy/lint/check.sh $(ARGS)
 

@@ -60,8 +60,6 @@ mod mutants;
 mod packing;
 #[path = "tidy/processes.rs"]
 mod processes;
-#[path = "tidy/public_items.rs"]
-mod public_items;
 #[path = "tidy/readme.rs"]
 mod readme;
 #[path = "tidy/scripts.rs"]

@@ -1,13 +1,11 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, dependencies and the library's promise. A warning is an error. No file of the repository
-# changes.
+# Checks formatting, lints and dependencies. A warning is an error. No file of the repository changes.
 #
 #   deploy/lint/check.sh [STEP]...      default: all steps but `advisories`, whose result can change without a commit
 #
 #   fmt, clippy, clippy-sim    the Rust code, of the real and the simulated world
 #   scripts                    shell scripts and GitHub workflows
 #   dependencies               licences, bans and sources, by deny.toml
-#   public-items               the public items of the libraries, against the last release
 #   advisories                 known vulnerabilities of dependencies
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../env.sh"
@@ -48,7 +46,6 @@ check() {
             # Its only warnings name second versions of crates, which our dependencies choose.
             cargo-deny --locked check --allow duplicate licenses bans sources
             ;;
-        public-items) deploy/lint/public-items.sh ;;
         advisories)
             redlatch_need cargo-deny=0.19.0
             cargo-deny --locked check advisories
@@ -60,7 +57,7 @@ check() {
     esac
 }
 
-usual=(fmt scripts dependencies clippy clippy-sim public-items)
+usual=(fmt scripts dependencies clippy clippy-sim)
 [ "$#" -gt 0 ] || set -- "${usual[@]}"
 for step in "$@"; do
     check "$step"

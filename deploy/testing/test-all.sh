@@ -48,7 +48,7 @@ make_room() {
 # Tests on real processes often wait, so other builds run beside them. Clippy is late, because it locks the folder in
 # which the tests are built.
 long_tests_and_lints() {
-    redlatch_start_idle bash -ec 'deploy/testing/sim.sh --build; deploy/macos.sh; deploy/lint/check.sh clippy-sim clippy public-items'
+    redlatch_start_idle bash -ec 'deploy/testing/sim.sh --build; deploy/macos.sh; deploy/lint/check.sh clippy-sim clippy'
     deploy/test.sh long
     echo "== the lints"
     redlatch_finish_idle

@@ -1,6 +1,6 @@
 //! Checks the links that lychee cannot see in the manual's site (`deploy/docs.sh`): those of pages outside the site, and
 //! the paths of documents in hints, comments, tests, units and alerting rules. Also checks that the index leads to every
-//! page, because the site has only those pages.
+//! page, because the site has only those pages, and that the manual's Rust is compiled.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source;
@@ -9,6 +9,8 @@ use crate::source;
 const INDEX: &str = "docs/README.md";
 /// Files of earlier releases. They never change, so they name the pages of their time.
 const RELEASED: &str = "tests/released/";
+/// The program from which the manual quotes its Rust. Every build of the tests compiles it.
+const EXAMPLE: &str = "node/clients/client/examples/land.rs";
 /// The endings of the files in the folder of the documents.
 const ENDINGS: [&str; 4] = [".md", ".json", ".png", ".svg"];
 
@@ -138,9 +140,38 @@ fn the_site_has_every_page_of_the_manual_and_the_links_of_other_pages_work() {
     assert_no_findings(findings, "Correct the path or the heading; links are relative to the document.");
 }
 
+/// Returns the blocks of Rust in a page, each as its lines without indentation.
+fn rust_blocks(page: &str) -> Vec<Vec<&str>> {
+    let blocks = page.split("```rust\n").skip(1);
+    blocks.map(|rest| rest.lines().map(str::trim).take_while(|it| *it != "```").collect()).collect()
+}
+
+fn is_excerpt(block: &[&str], program: &str) -> bool {
+    let lines = Vec::from_iter(program.lines().map(str::trim));
+    lines.windows(block.len()).any(|it| it == block)
+}
+
+#[test]
+fn the_rust_of_the_library_guide_is_an_excerpt_of_the_compiled_example() {
+    let guide = read("docs/guides/library.md").expect("the guide exists");
+    let example = read(EXAMPLE).expect("the example exists");
+    let blocks = rust_blocks(&guide);
+    assert!(!blocks.is_empty(), "the guide shows no Rust");
+    for block in blocks {
+        assert!(is_excerpt(&block, &example), "{EXAMPLE} lacks these lines: {block:#?}");
+    }
+}
+
 mod bad_examples {
     use super::*;
     use crate::finding::places;
+
+    #[test]
+    fn rust_that_differs_from_the_example_is_found() {
+        let blocks = rust_blocks("```rust\na();\nb();\n```\n```sh\nls\n```\n```rust\na();\nc();\n```\n");
+        let found = Vec::from_iter(blocks.iter().map(|it| is_excerpt(it, "{\n    a();\n    b();\n    c();\n}\n")));
+        assert_eq!(found, [true, false]);
+    }
 
     #[test]
     fn a_page_that_no_index_lists_is_found() {
