@@ -9,7 +9,7 @@
 //!   ci         CI tests the checkout's files, and leaves out only suites that have passed with them
 //!   scripts    installation and test tiers are complete; a check that cannot run fails in CI
 //!   sources    opening comments, words banned in cores, one signature check, nonces
-//!   laptops    only the platform module names a system; base and service modules come from their own crate
+//!   laptops    only the platform module names a system
 //!   leftovers  unfinished notes and paths of one machine
 //!   commands   every positive command passes the fence
 //!   mutants    shipped code has no test hooks and no planted bugs

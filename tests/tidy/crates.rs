@@ -18,7 +18,7 @@ const EDGES: [(&str, &[&str]); 41] = [
     ("redlatch-proto", &["types"]),
     ("redlatch-base", &["types", "proto"]),
     ("redlatch-service", &["types", "proto", "base"]),
-    ("redlatch-link", &["types", "proto", "base", "service"]),
+    ("redlatch-link", &["types", "proto", "base"]),
     ("redlatch-cedar", &["types"]),
     ("redlatch-promises", &["types"]),
     ("redlatch-old-tests", &[]),
@@ -472,8 +472,7 @@ fn services_without_outside_calls_have_no_client_for_them() {
 
 #[test]
 fn the_client_of_the_cluster_reaches_nothing_that_only_services_need() {
-    let arguments =
-        "tree --locked -p redlatch-link --no-default-features --features outside-http -e normal --prefix none";
+    let arguments = "tree --locked -p redlatch-link --features outside-http -e normal --prefix none";
     let tree = cargo(&arguments.split(' ').collect::<Vec<_>>()).expect("cargo tree");
     assert!(tree.contains("\nredlatch-base "), "{tree}");
     let refused = ["redlatch-service", "redb", "clap", "tracing-subscriber", "tonic-health", "tonic-reflection"];

@@ -56,18 +56,8 @@ const REPEATED_WARNINGS: &str = "openraft::replication=error,openraft::engine::h
 /// Parses the filter that selects the records.
 pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
     let quiet = if logs.filter.split(',').any(|it| it == "openraft=warn") { REPEATED_WARNINGS } else { "" };
-    EnvFilter::try_new(quiet.to_owned() + &with_moved_modules(&logs.filter))
+    EnvFilter::try_new(quiet.to_owned() + &logs.filter)
         .map_err(|source| LogsError::Filter { filter: logs.filter.clone(), source })
-}
-
-/// Copies each directive for `redlatch_link` to `redlatch_base` and `redlatch_service`. `redlatch_link` re-exports the
-/// modules of those crates, but a record's target names the crate that defines the module. The configured directives
-/// come last, so that they override the copies.
-fn with_moved_modules(filter: &str) -> String {
-    let tails = filter.split(',').filter_map(|it| it.strip_prefix("redlatch_link"));
-    let added: String =
-        tails.flat_map(|tail| ["base", "service"].map(|name| format!("redlatch_{name}{tail},"))).collect();
-    added + filter
 }
 
 /// Installs the log subscriber of the process. Works only once.
@@ -94,16 +84,6 @@ pub fn install(logs: &Logs) -> Result<(), LogsError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_filter_for_redlatch_link_also_selects_the_moved_modules() {
-        let logs = Logs { filter: "warn,redlatch_link=debug,redlatch_service=error".into(), ..Logs::default() };
-        let parsed = filter(&logs).expect("a filter").to_string();
-        let mut directives: Vec<&str> = parsed.split(',').collect();
-        directives.sort_unstable();
-        let expected = ["redlatch_base=debug", "redlatch_link=debug", "redlatch_service=error", "warn"];
-        assert_eq!(directives, expected);
-    }
 
     #[test]
     fn hides_repeated_warnings_of_openraft_unless_the_filter_asks_for_more() {
