@@ -12,7 +12,7 @@ use crate::mission::MissionCommand;
 use crate::{Arguments, Command, command};
 
 /// `ID` stands for 64 digits, and `FILE` for a file.
-const LINES: [&str; 29] = [
+const LINES: [&str; 28] = [
     "intent freeze --repo demo --ref main --new HEAD --ttl 5",
     "intent freeze --repo demo --ref main --old a --new b --executor gate",
     "mission new FILE --renew m7",
@@ -41,7 +41,6 @@ const LINES: [&str; 29] = [
     "propose constitution FILE",
     "propose reset --cause a --ground 1 --ground 2",
     "propose resolve ID done --head 0a",
-    "propose block-ratify --realm a --path b --old 0a --new 0b --executor c",
 ];
 
 #[tokio::test]
@@ -60,17 +59,6 @@ async fn a_typed_request_has_the_digest_of_its_command_line() {
         let typed = typed_digest(Arguments::from_arg_matches(&matches).expect(line)).await;
         assert_eq!(typed, earlier[0], "{line}");
     }
-}
-
-#[tokio::test]
-async fn a_new_spelling_makes_the_same_request_as_the_old_one() {
-    let digest = |name: &str| {
-        let words = ["redlatch", "propose", name, "--realm", "a", "--path", "b", "--new", "0b"];
-        let matches = command().try_get_matches_from(words).expect(name);
-        typed_digest(Arguments::from_arg_matches(&matches).expect(name))
-    };
-    assert_eq!(digest("external-ratify").await, digest("block-ratify").await);
-    assert_eq!(digest("external-archive").await, digest("block-archive").await);
 }
 
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {

@@ -34,14 +34,12 @@ pub(crate) enum KeyCommand {
     /// Show the quorum's key and the four verifiers that hold it.
     Status,
     /// Propose that the four verifiers create a new key. The shares of the old key become void.
-    #[command(alias = "refresh")]
     Dkg {
         #[command(flatten)]
         proposal: Proposal,
     },
     /// Propose new keys for a verifier on its present host. For a new host, use `admit`. The four verifiers then create
     /// a new key.
-    #[command(alias = "repair")]
     Replace(Replace),
 }
 

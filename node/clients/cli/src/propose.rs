@@ -130,13 +130,6 @@ enum Kind {
     ExternalRatify(Swap),
     /// Like `propose effect`, with the action class block_archive: another system retires a resource. No block changes.
     ExternalArchive(Swap),
-    // The old names are no aliases, because the digests of earlier requests cover the command's name.
-    /// The old name of `propose external-ratify`. It ratifies no block: `block ratify` does that.
-    #[command(hide = true)]
-    BlockRatify(Swap),
-    /// The old name of `propose external-archive`. It archives no block: `block archive` does that.
-    #[command(hide = true)]
-    BlockArchive(Swap),
     /// Ask an effector of your own to move the head of a resource. `effect call` runs a defined action.
     Effect(Swap),
 }
@@ -380,8 +373,8 @@ impl Propose {
                 Change::Resolve(ResolvePayload { transaction_id, outcome, observed_head: head })
             }
             Kind::Release(it) => Change::Release(it.into()),
-            Kind::ExternalRatify(it) | Kind::BlockRatify(it) => Change::BlockRatify(it.into()),
-            Kind::ExternalArchive(it) | Kind::BlockArchive(it) => Change::BlockArchive(it.into()),
+            Kind::ExternalRatify(it) => Change::BlockRatify(it.into()),
+            Kind::ExternalArchive(it) => Change::BlockArchive(it.into()),
             Kind::Effect(it) => Change::Effect(it.into()),
         })
     }

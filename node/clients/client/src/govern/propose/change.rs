@@ -221,6 +221,7 @@ impl Change {
                 .text("outcome", it.outcome)
                 .unless("head", hex::encode(&it.observed_head.0), ""),
             Change::Release(it) => it.content("propose release"),
+            // The stored digests name these two commands by their action classes.
             Change::BlockRatify(it) => it.content("propose block-ratify"),
             Change::BlockArchive(it) => it.content("propose block-archive"),
             Change::Effect(it) => it.content("propose effect"),
