@@ -1,10 +1,24 @@
-//! Checks that every command in the README exists: make targets, subcommands, options and scripts.
+//! Checks that every command in the README exists: make targets, subcommands, options and scripts. Also checks that the
+//! README names the parts of the system, each with its page and its code.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source;
 use std::process::Command;
 
 const README: &str = "README.md";
+
+/// The parts that the README must name, each with the folder of its code.
+const PARTS: [(&str, &str); 9] = [
+    ("cluster", "node"),
+    ("Raft", "raft"),
+    ("AuthorityJournal", "raft/core"),
+    ("epoch fence", "raft/core"),
+    ("verifiers", "quorum"),
+    ("FROST", "quorum/core"),
+    ("sentinel", "sentinel"),
+    ("actuator", "sentinel/actuator"),
+    ("madsim", "sim"),
+];
 
 /// Returns the README's commands with their lines. These are all lines of shell blocks, lines that
 /// begin with `$ ` in other blocks, and inline code that begins with one of our commands.
@@ -160,6 +174,22 @@ fn every_command_of_the_readme_exists() {
     assert_no_findings(findings, "Correct the README, or add the missing command.");
 }
 
+/// Whether one line links the name to a page of the manual, and also links to the code in the folder. `make docs`
+/// checks that the targets exist.
+fn introduces(text: &str, name: &str, folder: &str) -> bool {
+    let page = format!("[{name}](docs/");
+    let code = format!("]({folder}/src/");
+    text.lines().any(|line| line.contains(&page) && line.contains(&code))
+}
+
+#[test]
+fn the_readme_links_each_part_of_the_system_to_its_page_and_its_code() {
+    let text = source::read(&redlatch_tests::repository(), README);
+    let missing = PARTS.into_iter().filter(|(name, folder)| !introduces(&text, name, folder));
+    let findings = missing.map(|(name, folder)| Finding::new(README, 0, format!("{name} in {folder}"))).collect();
+    assert_no_findings(findings, "Give the part a row in \"What it is made of\", with links to its page and its code.");
+}
+
 mod bad_examples {
     use super::*;
 
@@ -172,6 +202,16 @@ mod bad_examples {
         let parts = simple("A=1 redlatch dev && bash .ci/run # x");
         assert_eq!(parts, [vec!["redlatch", "dev"], vec!["bash", ".ci/run"]]);
         assert_eq!(script(&parts[1]), Some(".ci/run"));
+    }
+
+    #[test]
+    fn a_part_without_its_name_its_page_or_its_code_is_found() {
+        let has_raft = |text: &str| introduces(text, "Raft", "raft");
+        assert!(has_raft("| [Raft](docs/a.md) | [code](raft/src/lib.rs) |"));
+        assert!(!has_raft("| [consensus](docs/a.md) | [code](raft/src/lib.rs) |"));
+        assert!(!has_raft("| Raft | [code](raft/src/lib.rs) |"));
+        assert!(!has_raft("| [Raft](docs/a.md) | [code](raft/core/src/lib.rs) |"));
+        assert!(!has_raft("| [Raft](docs/a.md) |\n| [code](raft/src/lib.rs) |"));
     }
 
     #[test]
