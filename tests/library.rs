@@ -7,24 +7,13 @@ use std::time::Duration;
 use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::root::{self, Changes, SignAct};
 use redlatch_admin::{node, restore};
-use redlatch_client::in_force::InForce;
 use redlatch_client::intent::Freeze;
-use redlatch_client::mission::Act;
-use redlatch_client::propose::{Change, Terms, propose_action};
-use redlatch_client::request::Content;
+use redlatch_client::propose::{Change, Terms};
 use redlatch_client::snapshot::{Save, Source};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
-use redlatch_journal::IndexKey;
-use redlatch_proto::v1::leaf_at::At;
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
+use redlatch_tests::eventually;
 use redlatch_tests::organism::Organism;
-use redlatch_tests::process::{Answer, command};
-use redlatch_tests::{StateFolder, eventually, repository};
-use redlatch_types::event::Event;
-use redlatch_types::records::{
-    ActionPayload, CausalEnvelopeV1, MissionActV1, MissionBasis, MissionCommandV1, SubjectPayload,
-};
-use redlatch_types::{Canonical, EventId, MissionNumber, SigningKey};
 use serde_json::json;
 use tokio::runtime::Runtime;
 
@@ -79,21 +68,6 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     let proposed = proposed.expect("frozen");
     let next = proposed.next.expect("persons decide");
     assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));
-    runtime.block_on(the_tool_accepts_the_digest_of_its_command_line(&cluster, &operator));
-}
-
-/// Commit 7760cd70 stored a digest of every option that was given, also of one with its default value.
-async fn the_tool_accepts_the_digest_of_its_command_line(cluster: &Cluster, operator: &Client) {
-    let key = SigningKey::from_seed([7; 32]).public_key().to_string();
-    let given = Content::of("propose subject enrol").text("subject", "a").text("key", &key).text("kind", "agent");
-    let payload = SubjectPayload::Revoke("gate".parse().expect("a name"));
-    let action = async |_: &InForce| Ok((ActionPayload::SubjectChange(Box::new(payload)), None));
-    let first = propose_action(operator, given, action, Terms::default()).await;
-    let first = first.expect("frozen").answer;
-    let event = first.event_id.to_string();
-    let enrol = ["propose", "subject", "enrol", "a", "--key", &key];
-    let again = cluster.ask(&[&enrol[..], &["--kind", "agent", "--event-id", &event]].concat());
-    assert_eq!(again["intent"], first.intent.to_string());
 }
 
 /// Compiles only if a task on another thread can make each call.
@@ -188,47 +162,4 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
         restored.digest
     });
     assert!(digests.iter().all(|it| *it == digests[0]), "{digests:?}");
-}
-
-/// Event id and act of the command that led to an event of mission m1. `None` after its last event.
-async fn command_of(client: &Client, head: u64) -> Option<Option<(EventId, MissionActV1)>> {
-    let at = At::IndexKey(IndexKey::Mission(MissionNumber(1), head).to_bytes());
-    let (_, leaf) = client.nodes.leaf(at, STEP_TIMEOUT).await.ok()?;
-    let Ok(Event::Mission(event)) = Event::from_canonical(&leaf) else {
-        panic!("event {head} is not of a mission");
-    };
-    let MissionBasis::Command(origin) = event.basis else {
-        return Some(None);
-    };
-    let envelope = CausalEnvelopeV1::from_canonical(&origin.envelope.body.0).expect("valid");
-    let command = MissionCommandV1::from_canonical(&origin.payload.0).expect("valid");
-    Some(Some((envelope.event_id, command.act)))
-}
-
-/// The tool of commit 7760cd70 has completed mission m1 in this archive.
-#[test]
-fn a_repeat_with_an_event_id_of_the_second_release_gets_its_first_outcome() {
-    let folder = StateFolder::new("library-released");
-    let archive = repository().join("tests/released/7760cd70/missions.tar.gz");
-    let mut tar = command(Path::new("tar"));
-    Answer::of(tar.arg("-xzf").arg(archive).arg("-C").arg(folder.path())).assert_exit(0, &[]);
-    let organism = Organism::start_earlier(folder);
-    let (client, runtime) = open(&organism.organism_folder(), "agent");
-    let commands = (1..).map_while(|head| runtime.block_on(command_of(&client, head)));
-    let Some((event, MissionActV1::Complete(notes))) = commands.flatten().last() else {
-        panic!("the last command of m1 must complete it");
-    };
-    let notes: Vec<String> = notes.iter().map(ToString::to_string).collect();
-    let repeat = |act: Act| runtime.block_on(client.act_on_mission(MissionNumber(1), &act, Some(event)));
-    let first = repeat(Act::Complete(notes.clone())).expect("the first outcome");
-    assert_eq!(first.result, "completed");
-    let other = repeat(Act::CancelDraft).expect_err("another request");
-    assert_eq!(other.refusal, Some(Refusal::IdempotencyConflict));
-
-    let event = event.to_string();
-    let mut close = vec!["mission", "close", "m1", "--event-id", &event];
-    close.extend(notes.iter().flat_map(|it| ["--note", it]));
-    let again = organism.tool_as("agent", &[], &close);
-    again.assert_exit(0, &["sent before"]);
-    assert_eq!(again.json()["head"], first.head.to_string());
 }

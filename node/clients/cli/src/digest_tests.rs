@@ -1,15 +1,19 @@
-//! A typed request must have the digest that commit 7760cd70 took of its command line. Otherwise a program could not
-//! repeat a request that the earlier tool has sent.
+//! Fixes the names in the digests of requests. The journal stores these digests, so with another name a user could not
+//! repeat a request after an upgrade.
 
-use clap::FromArgMatches;
+use std::collections::BTreeMap;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, FromArgMatches};
 use redlatch_client::intent::Freeze;
 use redlatch_client::mission::{New, parse_number};
-use redlatch_terminal::CommandLine;
 use redlatch_types::Digest;
 
 use crate::intent::IntentCommand;
 use crate::mission::MissionCommand;
 use crate::{Arguments, Command, command};
+
+const FILE: &str = "Cargo.toml";
 
 /// `ID` stands for 64 digits, and `FILE` for a file.
 const LINES: [&str; 28] = [
@@ -48,17 +52,41 @@ async fn a_typed_request_has_the_digest_of_its_command_line() {
     let id = "1a".repeat(32);
     let mut command = command();
     for line in LINES {
-        let words = ["redlatch"].into_iter().chain(line.split(' ')).chain(["--event-id", "ID"]);
+        let words = ["redlatch"].into_iter().chain(line.split(' '));
         let words = words.map(|word| match word {
             "ID" => &id,
-            "FILE" => "Cargo.toml",
+            "FILE" => FILE,
             other => other,
         });
         let matches = command.try_get_matches_from_mut(words).expect(line);
-        let earlier = CommandLine::of(&command, &matches).digests();
         let typed = typed_digest(Arguments::from_arg_matches(&matches).expect(line)).await;
-        assert_eq!(typed, earlier[0], "{line}");
+        assert_eq!(typed, digest_of_given(&command, &matches), "{line}");
     }
+}
+
+/// The digest of the subcommands, and of the given arguments in the order of their ids.
+fn digest_of_given(mut command: &clap::Command, mut matches: &ArgMatches) -> Digest {
+    let mut parts = Vec::new();
+    let mut given = BTreeMap::new();
+    while let Some((name, inner)) = matches.subcommand() {
+        parts.push(name.as_bytes().to_vec());
+        command = command.find_subcommand(name).expect("a parsed command");
+        matches = inner;
+        for id in command.get_arguments().map(|it| it.get_id().as_str()) {
+            // The life of a proposal does not change what it asks for.
+            if id != "ttl" && matches.value_source(id) == Some(ValueSource::CommandLine) {
+                given.insert(id, matches.get_raw(id).into_iter().flatten());
+            }
+        }
+    }
+    for (id, values) in given {
+        parts.push(id.as_bytes().to_vec());
+        parts.extend(values.map(|it| match it.to_str() {
+            Some(FILE) => std::fs::read(FILE).expect("the file is readable"),
+            _ => it.as_encoded_bytes().to_vec(),
+        }));
+    }
+    Digest::of(&Vec::from_iter(parts.iter().flat_map(|it| Digest::of(it).0)))
 }
 
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {

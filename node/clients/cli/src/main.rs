@@ -445,19 +445,6 @@ mod tests {
     }
 
     #[test]
-    fn global_options_do_not_change_the_request() {
-        let id = "0a1b".repeat(16);
-        let request = |options: &[&str]| {
-            let withdraw = ["redlatch", "intent", "withdraw", "--intent", &id];
-            let mut command = pasted::accept_pasted_ids(Arguments::command());
-            let matches = command.try_get_matches_from_mut([&withdraw[..], options].concat());
-            CommandLine::of(&command, &matches.expect("valid"))
-        };
-        assert_eq!(request(&[]), request(&["--deadline", "3", "-o", "json", "--verbose"]));
-        assert_ne!(request(&[]), request(&["--reason", "wrong commit"]));
-    }
-
-    #[test]
     fn finds_the_wish_for_json_in_a_refused_command_line() {
         let asks = |line: &str| asks_for_json(line.split(' ').map(OsString::from));
         for line in ["-o json land", "land --output json", "-ojson", "x --output=json"] {

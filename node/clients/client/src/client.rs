@@ -93,8 +93,6 @@ pub struct Client {
     dev_has_ended: Arc<AtomicBool>,
     /// The part of the deadline that is used up, in microseconds.
     spent: AtomicU64,
-    /// Other digests that an earlier attempt of a request may have stored.
-    older_digests: Vec<Digest>,
     /// This call's request. `None` until the journal may have received it.
     sent: Mutex<Option<SentRequest>>,
 }
@@ -129,7 +127,6 @@ impl Clone for Client {
             deadline: self.deadline,
             dev_has_ended: Arc::clone(&self.dev_has_ended),
             spent: AtomicU64::new(0),
-            older_digests: self.older_digests.clone(),
             sent: Mutex::default(),
         }
     }
@@ -186,7 +183,6 @@ impl Client {
             deadline: DEADLINE,
             dev_has_ended: Arc::default(),
             spent: AtomicU64::new(0),
-            older_digests: Vec::new(),
             sent: Mutex::default(),
         })
     }
@@ -222,13 +218,6 @@ impl Client {
     #[must_use]
     pub fn with_reporter(&self, reporter: Reporter) -> Client {
         Client { reporter, ..self.clone() }
-    }
-
-    /// A client with the same connections, for which a repeated request may also have stored one of these digests.
-    /// Earlier versions of the tool stored a digest of their command line.
-    #[must_use]
-    pub fn with_older_digests(&self, older_digests: Vec<Digest>) -> Client {
-        Client { older_digests, ..self.clone() }
     }
 
     /// The client for one call: it has the whole deadline, and has followed the roster changes. If no node answers, it

@@ -51,8 +51,7 @@ pub struct Common {
     /// Show every step, with journal positions and event ids.
     #[arg(long, global = true, help_heading = HEADING)]
     pub verbose: bool,
-    /// The command line. Earlier versions of this tool identified a command by a digest of it. The client needs that
-    /// digest if the user repeats such a command after an upgrade.
+    /// Which options the user gave.
     #[arg(skip)]
     pub command_line: CommandLine,
     /// The organism that the current clone records, if no option and no variable names one.
@@ -119,8 +118,7 @@ impl Common {
         Ok(Client::open(self.client_config(default_subject)?)?
             .with_deadline(Duration::from_secs(self.deadline))
             .without_waiting_for_ended_dev()
-            .with_reporter(output::reporter())
-            .with_older_digests(self.command_line.digests()))
+            .with_reporter(output::reporter()))
     }
 
     fn client_config(&self, default_subject: &str) -> Result<ClientConfig, Failure> {

@@ -29,8 +29,7 @@ use crate::progress::Progress;
 
 /// What a request asks for: its command, and the values that differ from their defaults.
 ///
-/// The names of the values must not change, because the digests in the journal cover them. They are the names on the
-/// command line of the tool at commit 7760cd70, so that a request has the same digest in both versions.
+/// The names of the values must not change, because the digests in the journal cover them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
     command: &'static str,
@@ -39,7 +38,7 @@ pub struct Content {
 
 /// A name or a value in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
+enum Part {
     /// These bytes.
     Text(Vec<u8>),
     /// The content of this file.
@@ -99,7 +98,7 @@ impl Content {
 ///
 /// A pipe can be read only once, and the call itself needs its content. So anything but a regular file gets a random
 /// digest, and a request with a pipe never equals an earlier request.
-pub fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
+fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
     let mut digests = Vec::new();
     for part in parts {
         let digest = match part {
@@ -171,14 +170,7 @@ impl Client {
         };
         let key = IndexKey::Origin(subject.clone(), event);
         let (position, leaf) = self.leaf(&key).await?;
-        let correlation_id = stored_digest(&leaf)?;
-        if correlation_id == event {
-            // The first release of the tool stores the event id in place of a digest, so there is no digest to compare.
-            // The caller sends the command again, and the journal compares the payloads.
-            return Ok((request, None));
-        }
-        let EventId(first_digest) = correlation_id;
-        if first_digest != digest && !self.older_digests.contains(&first_digest) {
+        if stored_digest(&leaf)? != request.correlation() {
             return Err(refused(Refusal::IdempotencyConflict));
         }
         let first = Submitted { reply, entry: None, leaves: 0..0, receipt: None };
