@@ -65,7 +65,7 @@ fn wait_for_refusal(cluster: &Cluster, before: usize) {
 const N2: u64 = 2;
 const N3: u64 = 3;
 const PUBLIC_CALLS: usize = 14;
-const PEER_CALLS: usize = 9;
+const PEER_CALLS: usize = 8;
 
 /// Calls every method of the public service on n1.
 fn probe_public_calls(caller: &Caller) -> [Access; PUBLIC_CALLS] {
@@ -103,10 +103,9 @@ fn probe_peer_calls(caller: &Caller, listener: &str, sender: u64) -> [Access; PE
     let reading = v1::ReadingRequest { sender, ..Default::default() };
     let heads = v1::HeadsRequest { sender, ..Default::default() };
     let leaves = v1::LeavesRequest { sender, ..Default::default() };
-    let appends = futures::stream::iter([append.clone()]);
+    let appends = futures::stream::iter([append]);
     caller.run(async move {
         [
-            access("append", client.append(append).await),
             access("appends", first_answer(client.appends(appends).await).await),
             access("vote", client.vote(vote).await),
             access("snapshot", client.snapshot(futures::stream::iter([part])).await),

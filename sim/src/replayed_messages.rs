@@ -70,11 +70,17 @@ pub async fn deliver_again(stage: Stage, node: u64, ago: usize) {
     }
     let mut client = client(&stage, sender, node);
     let answered = match message {
-        PeerMessage::Append(it) => client.append(it).await.is_ok(),
+        PeerMessage::Append(it) => send_append(client, it).await.is_some(),
         PeerMessage::Vote(it) => client.vote(it).await.is_ok(),
     };
     let result = if answered { "accepted" } else { "rejected" };
     stage.note(Who::Node(node), format_args!("an old {word} of n{sender} in term {term} is {result}"));
+}
+
+/// Sends one append on a stream of its own. `None` if the peer refuses the append, or does not answer.
+pub(crate) async fn send_append(mut client: Peer, append: v1::AppendRequest) -> Option<v1::AppendResponse> {
+    let mut answers = client.appends(futures::stream::iter([append])).await.ok()?.into_inner();
+    answers.message().await.ok()?
 }
 
 fn term_of(vote: Option<&v1::RaftVote>) -> u64 {

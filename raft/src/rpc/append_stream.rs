@@ -21,7 +21,7 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 
 use crate::engine::Engine;
 use crate::log::config::{LogId, TypeConfig, Vote};
@@ -66,9 +66,6 @@ pub(crate) struct AppendPath<E: Engine> {
     shared: Arc<Shared<E>>,
     peer: u64,
     traffic: Traffic,
-    /// Whether the peer's build lacks the stream, so that each append is a call of its own. After a
-    /// failed call the leader tries the stream again, because the peer may have been upgraded.
-    is_unary: bool,
     /// The last entry that this leader had applied when it created this path. Appends report at least this entry as
     /// committed.
     ///
@@ -91,7 +88,7 @@ struct AppendStream {
 impl<E: Engine> AppendPath<E> {
     pub(crate) fn new(shared: Arc<Shared<E>>, peer: u64, traffic: Traffic) -> Self {
         let applied = shared.machine.applied_position().log_id();
-        Self { shared, peer, traffic, is_unary: false, applied, acknowledged: None, idle: Mutex::new(None) }
+        Self { shared, peer, traffic, applied, acknowledged: None, idle: Mutex::new(None) }
     }
 
     /// Sends `appends`, and yields the checked answers. The stream ends after the first answer that is not a full
@@ -130,22 +127,11 @@ impl<E: Engine> AppendPath<E> {
             Traffic::Entries => shared.links.bulk(self.peer)?,
             Traffic::Heartbeats => shared.links.control(self.peer)?,
         };
-        let peer = self.peer;
         let (requests, queued) = mpsc::unbounded();
-        let answers = if self.is_unary {
-            let calls = queued.then(move |message| {
-                let shared = Arc::clone(&shared);
-                let mut client = client.clone();
-                let call = |request| async move { client.append(request).await };
-                async move { shared.links.call(peer, time_for(APPEND_BYTES_MAX), message, call).await }
-            });
-            calls.boxed()
-        } else {
-            let mut request = Request::new(queued);
-            shared.links.mark_call(peer, request.metadata_mut());
-            let opened = async move { shared.links.history.check_answer(client.appends(request).await) };
-            stream::once(opened).map_ok(tonic::Response::into_inner).try_flatten().boxed()
-        };
+        let mut request = Request::new(queued);
+        shared.links.mark_call(self.peer, request.metadata_mut());
+        let opened = async move { shared.links.history.check_answer(client.appends(request).await) };
+        let answers = stream::once(opened).map_ok(tonic::Response::into_inner).try_flatten().boxed();
         Ok(AppendStream { session, requests, answers })
     }
 }
@@ -246,8 +232,7 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
         &mut self,
         answer: Option<Result<v1::AppendResponse, Status>>,
     ) -> Result<(AppendResult<TypeConfig>, Option<LogId>), Status> {
-        let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))?;
-        let answer = answer.inspect_err(|status| self.path.is_unary = status.code() == Code::Unimplemented)?;
+        let answer = answer.ok_or_else(|| Status::unavailable("the peer ended the stream"))??;
         self.waits_since = Monotonic::now();
         // The peer may have rejoined with a new disk meanwhile. Its answer must then not be counted for the log of its
         // old disk.

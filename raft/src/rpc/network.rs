@@ -20,9 +20,8 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
-use redlatch_base::world;
 use redlatch_proto::v1;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::apply::snapshot;
 use crate::engine::Engine;
@@ -104,8 +103,7 @@ impl<E: Engine> PeerNetwork<E> {
         Ok(shared.links.call(*target, shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
     }
 
-    /// Tells the peer that this leader gives the lead to a successor. If the successor runs an older build without
-    /// `HandOver`, it gets `TakeOver` instead, and campaigns after the lease.
+    /// Tells the peer that this leader gives the lead to a successor.
     async fn hand_over(&self, rpc: &TransferLeaderRequest<TypeConfig>) -> Result<(), Status> {
         let Self { shared, target, .. } = self;
         let sender = shared.own_id;
@@ -115,15 +113,7 @@ impl<E: Engine> PeerNetwork<E> {
         let last_log_id = rpc.last_log_id().map(wire::log_id_out);
         let message = v1::HandOverRequest { sender, vote: Some(wire::vote_out(vote)), successor, last_log_id };
         let mut client = shared.links.control(*target)?;
-        match shared.links.call(*target, shared.lease(), message, |request| client.hand_over(request)).await {
-            Err(status) if status.code() == Code::Unimplemented && successor == *target => {
-                // Let the last appends arrive first. An append after `TakeOver` would cancel the successor's campaign.
-                world::sleep(Duration::from_millis(shared.timing.heartbeat_ms / 2)).await;
-                let message = v1::TakeOverRequest { sender };
-                shared.links.call(*target, shared.lease(), message, |request| client.take_over(request)).await.map(drop)
-            }
-            answer => answer.map(drop),
-        }
+        shared.links.call(*target, shared.lease(), message, |request| client.hand_over(request)).await.map(drop)
     }
 }
 
@@ -152,7 +142,8 @@ impl<E: Engine> NetVote<TypeConfig> for PeerNetwork<E> {
             && shared.accepts_candidate(shared.own_id)
             && shared.complaints.may_campaign()
             && !shared.is_handing_over()
-            && (Bug::CampaignsUnasked.planted() || is_yes(self.ask_for_pre_vote(rpc.last_log_id.as_ref()).await));
+            && (Bug::CampaignsUnasked.planted()
+                || self.ask_for_pre_vote(rpc.last_log_id.as_ref()).await.is_ok_and(|granted| granted));
         // openraft needs a vote in the response, but the peer's answer has none. So pass the lowest possible vote,
         // which changes nothing on this node.
         Ok(VoteResponse::new(Vote::new(0, NO_CANDIDATE), None, granted))
@@ -210,27 +201,10 @@ impl<E: Engine> NetBackoff<TypeConfig> for PeerNetwork<E> {
     }
 }
 
-/// Whether the peer has granted the pre-vote. An older build that does not know the call counts as a yes, so that it
-/// cannot prevent an election during an upgrade.
-fn is_yes(answer: Result<bool, Status>) -> bool {
-    answer.unwrap_or_else(|status| status.code() == Code::Unimplemented)
-}
-
 fn unreachable(status: Status) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::new(&status))
 }
 
 fn snapshot_failed(status: &Status) -> StreamingError<TypeConfig> {
     StreamingError::Unreachable(Unreachable::new(status))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_build_counts_as_a_yes_and_silence_as_a_no() {
-        assert!(is_yes(Err(Status::unimplemented(""))) && is_yes(Ok(true)));
-        assert!(!is_yes(Err(Status::deadline_exceeded(""))) && !is_yes(Ok(false)));
-    }
 }

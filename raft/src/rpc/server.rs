@@ -257,13 +257,6 @@ async fn next_part(parts: &mut Streaming<v1::SnapshotPart>) -> Result<v1::Snapsh
 
 #[tonic::async_trait]
 impl<E: Engine> Peer for PeerService<E> {
-    async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
-        self.shared.links.check_call(request.metadata())?;
-        let caller = transport::caller(&request)?;
-        let answer = self.answer_append(&caller, request.into_inner()).await?;
-        Ok(self.answer(answer))
-    }
-
     type AppendsStream = BoxStream<'static, Result<v1::AppendResponse, Status>>;
 
     /// Answers one append after the other, so each membership is judged by the whole log before it.
@@ -341,19 +334,6 @@ impl<E: Engine> Peer for PeerService<E> {
         let handled = self.shared.raft()?.handle_transfer_leader(rpc).await.map_err(consensus_stopped)?;
         handled.map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(self.answer(v1::HandOverResponse {}))
-    }
-
-    /// Campaigns after the lease, because the leader has chosen this node as its successor. A leader calls this if its
-    /// own build lacks `HandOver`.
-    async fn take_over(&self, request: Request<v1::TakeOverRequest>) -> Result<Response<v1::TakeOverResponse>, Status> {
-        let sender = self.shared.sender(&request, request.get_ref().sender)?;
-        self.shared.check_own_leader(sender)?;
-        let raft = self.shared.raft()?.clone();
-        let lease = self.shared.lease();
-        let with_pre_vote = true;
-        // openraft ignores this if it hears from a leader meanwhile.
-        world::spawn(world::sleep(lease).then(move |()| async move { raft.trigger().elect(with_pre_vote).await }));
-        Ok(self.answer(v1::TakeOverResponse {}))
     }
 
     async fn snapshot(

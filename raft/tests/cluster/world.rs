@@ -516,9 +516,13 @@ impl Cluster {
             rows: Vec::new(),
         };
         // A running process sends the append. The introduction names the caller.
-        let sent = self.handles[&target].spawn(async move { client.append(message).await });
-        let answer = sent.await.expect("it lives").expect("answered");
-        match answer.into_inner().result.expect("a result") {
+        let sent = self.handles[&target].spawn(async move {
+            let answers = client.appends(futures::stream::iter([message])).await;
+            let mut answers = answers.expect("the stream opens").into_inner();
+            answers.message().await
+        });
+        let answer = sent.await.expect("it lives").expect("accepted").expect("answered");
+        match answer.result.expect("a result") {
             v1::append_response::Result::Success(_) => None,
             v1::append_response::Result::Partial(partial) => partial.matching.map(|at| (at.term, at.index)),
             other => panic!("{other:?}"),

@@ -32,8 +32,9 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, voters: BTreeSet<u64>) -> O
         entries: vec![entry],
         rows: Vec::new(),
     };
-    let answer = replayed_messages::client(&stage, leader, to).append(append).await;
-    let is_accepted = match answer.ok()?.into_inner().result? {
+    let client = replayed_messages::client(&stage, leader, to);
+    let answer = replayed_messages::send_append(client, append).await?;
+    let is_accepted = match answer.result? {
         AppendResult::Success(_) => true,
         AppendResult::Partial(it) => it.matching.is_some_and(|it| it.index > last.index),
         AppendResult::Conflict(_) | AppendResult::HigherVote(_) => false,

@@ -14,7 +14,7 @@ const MESSAGES_MAX = 1_500; // more arrows than this are unreadable
 const HUES = [212, 172, 262, 190, 238, 150, 285];
 
 // Calls that happen all the time. They are hidden by default, so that other calls can be seen.
-const FREQUENT_CALLS = new Set(["Append", "Appends", "Beat", "Reading", "Heads", "Hello", "Witness", "Progress", "Cluster", "Boot"]);
+const FREQUENT_CALLS = new Set(["Appends", "Beat", "Reading", "Heads", "Hello", "Witness", "Progress", "Cluster", "Boot"]);
 
 const runLength = Math.max(run.end, WINDOW_US_MIN);
 const view = { from: 0, to: runLength };
