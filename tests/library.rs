@@ -145,7 +145,7 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
         changes: Changes::with_reason("the nodes burnt"),
         ..DraftRecovery::default()
     };
-    recover::draft_act(&request, reporter).expect("drafted");
+    recover::draft_act(|| unreachable!("the act replaces no party"), &request, reporter).expect("drafted");
 
     let request = SignAct { file: draft, key: folder.join("authority/root.key"), out: act.clone() };
     let declined = root::sign(&request, reporter, |_| Ok(false)).expect_err("no yes");

@@ -76,6 +76,9 @@ pub struct Admit {
     /// IP address of such a node.
     #[arg(long, value_name = "IP", requires = "new", default_value_t = Ipv4Addr::LOCALHOST.into())]
     pub address: IpAddr,
+    /// The passkeys of a person whom `new` creates. Without any, that person gets a software authenticator in a file.
+    #[arg(skip)]
+    pub passkeys: Vec<HumanKeyV1>,
 }
 
 /// Proposes the admission, waits for the persons, and writes the file for the newcomer. `folder` is the
@@ -84,24 +87,19 @@ pub struct Admit {
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
 pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<Admitted>, Failure> {
-    admit_with_passkeys(client, arguments, folder, Vec::new()).await
-}
-
-/// Like [`admit`], but a person whom `--new` creates gets `passkeys`. If the list is empty, that person gets a software
-/// authenticator in a file.
-pub(crate) async fn admit_with_passkeys(
-    client: &Client,
-    arguments: &Admit,
-    folder: Option<&Path>,
-    passkeys: Vec<HumanKeyV1>,
-) -> Result<Advised<Admitted>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     // `local` is set only with `--new`, which also installs the newcomer on this machine.
     let (newcomer, local) = match arguments.new {
         Some(role) => {
-            let (newcomer, local) =
-                development::enrol(folder, &client, role, &arguments.files, arguments.address, passkeys)?;
+            let (newcomer, local) = development::enrol(
+                folder,
+                &client,
+                role,
+                &arguments.files,
+                arguments.address,
+                arguments.passkeys.clone(),
+            )?;
             (newcomer, Some(local))
         }
         None => (read(&arguments.files)?, None),

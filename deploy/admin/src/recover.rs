@@ -25,5 +25,5 @@ mod tail;
 mod tests;
 
 pub use collect::{Collect, collect};
-pub use draft::{DraftRecovery, ReplacedNode, draft_act, draft_act_replacing};
+pub use draft::{DraftRecovery, ReplacedNode, draft_act};
 pub use known::Known;

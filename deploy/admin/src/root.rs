@@ -58,6 +58,12 @@ pub struct DraftAct {
     /// What the act changes.
     #[command(flatten)]
     pub changes: Changes,
+    /// The lost parties that the act replaces.
+    #[command(flatten)]
+    pub replacements: Replacements,
+    /// The allowances that the act gives or removes.
+    #[command(flatten)]
+    pub allowances: Allowances,
 }
 
 /// Options of `redlatch root sign`.
@@ -80,25 +86,20 @@ pub(crate) const SIGN_NEXT: &str =
 /// Drafts the next act from the rules in force.
 ///
 /// # Errors
-/// [`Failure`] if the roster is not proven, or if a change cannot be made.
+/// [`Failure`] if the roster is not proven, if a change cannot be made, or if an enrolment fits no seat.
 pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<DraftedAct>, Failure> {
-    draft_allowing(client, arguments, &Allowances::default()).await
-}
-
-/// Like [`draft()`], for an act that also changes the root's allowances.
-///
-/// # Errors
-/// As [`draft()`], or if a named allowance would not change.
-pub async fn draft_allowing(
-    client: &Client,
-    arguments: &DraftAct,
-    allowances: &Allowances,
-) -> Result<Advised<DraftedAct>, Failure> {
+    if arguments.replacements.grow.is_some() {
+        return Err(Failure::usage("--grow moves most nodes, which a running journal cannot do")
+            .hint("use the playbook grow, or redlatch recover draft: see docs/operate/growing.md"));
+    }
+    if !arguments.replacements.enrolments.is_empty() {
+        return draft_replacement(client, arguments).await;
+    }
     let out = client.reporter().destination(&arguments.out)?;
     let client = client.for_call().await?;
     let in_force = proven_rules(&client).await?;
     let status = client.signed_status().await?;
-    let changes = &arguments.changes;
+    let DraftAct { changes, allowances, .. } = arguments;
     let additions = changes.additions.read(&in_force.roster)?;
     let now = status.record().state_time;
     let mut act = if allowances.is_empty() {
@@ -109,9 +110,7 @@ pub async fn draft_allowing(
     } else {
         return Err(Failure::usage("an act that adds builds or repositories cannot change an allowance"));
     };
-    allowances.apply(&mut act.kernel)?;
-    let passkeys = act.persons_optional.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
-    allowances.check_passkeys(passkeys, in_force.constitution.human_approvals_required)?;
+    allowances.add_to(&mut act, &in_force)?;
     // A new sentinel raises its predecessor's REDs again only if the act has a statement of the replacement. So add
     // that statement. The two `None`s keep the admissions of sentinel and actuator as they are.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
@@ -133,25 +132,11 @@ pub async fn draft_allowing(
     Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
 }
 
-/// Like [`draft()`], for an act that also replaces lost parties. It needs no verifier, and a repeat is safe.
-///
-/// # Errors
-/// As [`draft()`], or if an enrolment fits no seat.
-pub async fn draft_replacing(
-    client: &Client,
-    arguments: &DraftAct,
-    replacements: &Replacements,
-) -> Result<Advised<DraftedAct>, Failure> {
-    if replacements.grow.is_some() {
-        return Err(Failure::usage("--grow moves most nodes, which a running journal cannot do")
-            .hint("use the playbook grow, or redlatch recover draft: see docs/operate/growing.md"));
-    }
-    if replacements.enrolments.is_empty() {
-        return draft(client, arguments).await;
-    }
+/// Drafts an act that replaces lost parties. It needs no verifier, and a repeat is safe.
+async fn draft_replacement(client: &Client, arguments: &DraftAct) -> Result<Advised<DraftedAct>, Failure> {
     let out = client.reporter().destination(&arguments.out)?;
     let client = client.for_call().await?;
-    let mut successors = Successors::read(replacements, &client)?;
+    let mut successors = Successors::read(&arguments.replacements, &client)?;
     let in_force = proven_rules(&client).await?;
     successors.parties.retain(|it| !is_seated(it, &in_force.roster));
     if successors.parties.is_empty() {
@@ -159,22 +144,35 @@ pub async fn draft_replacing(
             .hint("install the signed act on their hosts"));
     }
     let status = client.signed_status().await?;
-    let mut act = arguments.changes.for_recovery(&in_force, status.record().state_time)?;
     let head = last_head(&client).await?;
     // A repeated command must write the same draft, although the journal has grown since. So it reuses the head from
     // the draft of the first run.
     let first_run = out.file().and_then(|it| Draft::read(it).ok()?.act.replacement());
     let kept = first_run.map_or(head, |it| it.kept);
-    successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
-    check_voters(&in_force.roster, &act.roster)?;
-    if act.roster.sentinel.key != in_force.roster.sentinel.key {
-        act.old_outbox_root_optional = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
-    }
+    let act = replacing_act(arguments, &successors, &in_force, kept, status.record().state_time)?;
     let setup = Some(successors.setup(&client, &in_force, &act.roster)?);
     let draft = Draft { scope: *status.scope(), act, setup };
     create_once(&out, draft.text().as_bytes())?;
     let answer = drafted(&draft, &arguments.out, &successors);
     Ok(Advised { answer, advice: successors.refused_builds(&draft.act) }.and(SIGN_NEXT))
+}
+
+/// Builds the act that seats the successors, and makes the request's other changes. `now` is the state time.
+fn replacing_act(
+    arguments: &DraftAct,
+    successors: &Successors,
+    in_force: &InForce,
+    kept: JournalHeadV1,
+    now: u64,
+) -> Result<RootActV1, Failure> {
+    let mut act = arguments.changes.for_recovery(in_force, now)?;
+    arguments.allowances.add_to(&mut act, in_force)?;
+    successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
+    check_voters(&in_force.roster, &act.roster)?;
+    if act.roster.sentinel.key != in_force.roster.sentinel.key {
+        act.old_outbox_root_optional = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
+    }
+    Ok(act)
 }
 
 /// Refuses a roster that running nodes would refuse because of its voters. The early check saves a wasted trip to the
@@ -395,9 +393,38 @@ async fn is_in_journal(client: &Client, act: &RootActV1, envelope: &Envelope) ->
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::Seat;
+    use clap::Parser;
+    use redlatch_kit::{ROOT, World, one_server_genesis, sealed_root_act};
+    use redlatch_types::records::{Allowance, Seat};
 
     use super::*;
+    use crate::found::{PartyRole, samples};
+
+    #[derive(Parser)]
+    struct Arguments {
+        #[command(flatten)]
+        request: DraftAct,
+    }
+
+    #[test]
+    fn one_act_replaces_a_party_and_gives_an_allowance() {
+        let line = "draft --out act --reason burnt --replace lost.enrol --allow agents-alone";
+        let request = Arguments::try_parse_from(line.split(' ')).expect("valid").request;
+        let genesis = one_server_genesis();
+        let mut world = World::founded_by(&genesis);
+        let rules = InForce::of_genesis(genesis).expect("a mode");
+        let lost = &rules.roster.verifiers[0];
+        let mut successor = samples::party(20, PartyRole::Verifier, lost.verifier_id.as_str());
+        successor.domain = lost.failure_domain.to_string();
+        let successors = Successors::of(vec![successor.clone()]).expect("one party");
+        let act = replacing_act(&request, &successors, &rules, world.state.kept(), world.now()).expect("an act");
+
+        let command = sealed_root_act(&world, &act, ROOT);
+        world.ok(command);
+        let after = world.governance();
+        assert!(is_seated(&successor, &after.roster));
+        assert!(after.kernel.allows(Allowance::AgentsAlone));
+    }
 
     #[test]
     fn a_running_journal_keeps_a_majority_and_three_voters() {

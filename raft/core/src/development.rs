@@ -9,6 +9,7 @@ pub mod authenticator;
 
 use std::collections::BTreeSet;
 
+use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{
     ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1, GenesisV1, HumanKeyV1, Mode,
@@ -146,6 +147,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
         feature_level,
         protections: Vec::new(),
         evidence_rule: None,
+        boot_policy: BootPolicy::Alarm,
     }
 }
 

@@ -65,16 +65,13 @@ pub struct Terms {
     pub protections: Vec<ProtectionV1>,
     /// The evidence rule, which the kernel then requires.
     pub evidence_rule: Option<EvidenceRuleV1>,
-}
-
-/// Builds the genesis with the boot policy `Alarm`: an unapproved executable is not refused, and only raises an alarm.
-pub fn genesis(terms: Terms) -> GenesisV1 {
-    genesis_with_boot_policy(terms, BootPolicy::Alarm)
+    /// What a party does if its build is not listed.
+    pub boot_policy: BootPolicy,
 }
 
 /// Builds the genesis.
-pub fn genesis_with_boot_policy(terms: Terms, boot_policy: BootPolicy) -> GenesisV1 {
-    let mut kernel = kernel(&terms, boot_policy);
+pub fn genesis(terms: Terms) -> GenesisV1 {
+    let mut kernel = kernel(&terms);
     if terms.feature_level >= TEAM_LEVEL && needs_served_passkeys(&terms.human_keys, terms.human_approvals_required) {
         kernel.set_allowance(Allowance::ServedPasskeys, true);
     }
@@ -130,7 +127,7 @@ pub fn needs_served_passkeys(keys: &[HumanKeyV1], approvals: u64) -> bool {
     (persons_with_local_key.len() as u64) < approvals && !keys.iter().all(is_local)
 }
 
-fn kernel(terms: &Terms, boot_policy: BootPolicy) -> SafetyKernelV1 {
+fn kernel(terms: &Terms) -> SafetyKernelV1 {
     let roster = &terms.roster;
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
     SafetyKernelV1 {
@@ -138,7 +135,7 @@ fn kernel(terms: &Terms, boot_policy: BootPolicy) -> SafetyKernelV1 {
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
         canonicalization_version: CANONICALIZATION_VERSION,
         pinned_external_root_key: terms.root,
-        verified_boot_policy_digest: boot_policy.digest(),
+        verified_boot_policy_digest: terms.boot_policy.digest(),
         // These bytes are part of every signed kernel, so they never change. See docs/invariants.md.
         immutable_invariants_digest: Digest::of(b"M1-I1..36, M1-L1..16"),
         minimum_verifier_seats: 4,

@@ -16,7 +16,7 @@ use redlatch_terminal::{Common, output};
 use redlatch_types::records::{ActionPayload, ActorKind, HumanKeyV1, KeyPayload};
 
 use super::grow;
-use crate::admit::{Admit, Options, admit_with_passkeys};
+use crate::admit::{Admit, Options, admit};
 use crate::approvers;
 use crate::found::enrolment::PartyRole;
 
@@ -89,8 +89,9 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanK
         wait: WAIT_SECONDS,
         new: Some(PartyRole::Person),
         address: Ipv4Addr::LOCALHOST.into(),
+        passkeys: keys.to_vec(),
     };
-    admit_with_passkeys(client, &request, Some(folder), keys.to_vec()).await?;
+    admit(client, &request, Some(folder)).await?;
     output::note(&format!("{name} can now approve in a browser: redlatch --as {name} console"));
     Ok(())
 }

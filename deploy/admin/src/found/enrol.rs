@@ -60,38 +60,25 @@ pub struct Enrol {
     /// Also write NAME.csr, a request (PKCS #10) for your company's authority. It names the organism with this id.
     #[arg(long, value_name = "ORGANISM", value_parser = pasted::id::<OrganismId>)]
     pub request: Option<OrganismId>,
+    /// Generate the signing keys in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. Only for
+    /// nodes, verifiers, sentinel and actuator.
+    #[arg(long, value_name = "URI")]
+    pub token: Option<TokenUri>,
+    /// Add 10, 20, 30 or 40 to the party's ports, because its server has another party of the same role.
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    pub port_offset: u16,
 }
 
 /// Generates the keys of a party, and writes its public file.
 ///
 /// # Errors
-/// [`Failure`] if the request does not fit the role, or if the folder belongs to another party.
+/// [`Failure`] if the request does not fit the role, if the folder belongs to another party, or if the token fails.
 pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
-    enrol_with_token(request, None)
-}
-
-/// Like [`enrol`]. If a PKCS #11 token is given, the signing keys are generated in that token.
-///
-/// # Errors
-/// As [`enrol`], or if the token fails.
-pub fn enrol_with_token(request: &Enrol, token: Option<&TokenUri>) -> Result<Advised<Enrolled>, Failure> {
-    enrol_with_ports(request, token, 0)
-}
-
-/// Like [`enrol_with_token`]. The party adds `port_offset` to its usual ports, so parties of one role can share a server.
-///
-/// # Errors
-/// As [`enrol_with_token`], or if the party cannot have this offset.
-pub fn enrol_with_ports(
-    request: &Enrol,
-    token: Option<&TokenUri>,
-    port_offset: u16,
-) -> Result<Advised<Enrolled>, Failure> {
-    if token.is_some() && !request.role.has_seat() {
+    if request.token.is_some() && !request.role.has_seat() {
         let text = format!("the role {} cannot keep its key in a token", request.role);
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
     }
-    let (enrolment, file) = create(request, token, port_offset)?;
+    let (enrolment, file) = create(request)?;
     let name = &enrolment.name;
     let file = file.display();
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
@@ -122,20 +109,22 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
         domain: name.parse().ok().filter(|_| role.has_seat()),
         program: None,
         request: None,
+        token: None,
+        port_offset: 0,
     };
-    let (enrolment, _) = create(&arguments, None, 0)?;
+    let (enrolment, _) = create(&arguments)?;
     Ok(enrolment)
 }
 
 /// Creates the party's folders, keys and public file, as far as they are missing. Returns the enrolment and the path of
 /// its file.
-fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Result<(Enrolment, PathBuf), Failure> {
+fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     let role = arguments.role;
     let system = System::local();
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
-    let mut enrolment = Enrolment { port_offset, ..Enrolment::new(role, &arguments.name) };
+    let mut enrolment = Enrolment { port_offset: arguments.port_offset, ..Enrolment::new(role, &arguments.name) };
     enrolment.check_port_offset().map_err(Failure::usage)?;
     check_instance(folder, role)?;
     add_place(&mut enrolment, arguments)?;
@@ -163,7 +152,7 @@ fn create(arguments: &Enrol, token: Option<&TokenUri>, port_offset: u16) -> Resu
     })?;
     file::create_private_folder(&keys)?;
     claim(folder, &keys.join("party"), &enrolment.party())?;
-    let key = add_keys(&mut enrolment, &keys, &tls, token)?;
+    let key = add_keys(&mut enrolment, &keys, &tls, arguments.token.as_ref())?;
     write(&file, &enrolment)?;
     if let Some(organism) = arguments.request {
         let text = request(&certificates::identity(organism, &enrolment)?, &key)?;
@@ -365,6 +354,8 @@ mod tests {
     fn node(folder: &Path) -> Enrol {
         Enrol {
             request: None,
+            token: None,
+            port_offset: 0,
             role: PartyRole::Node,
             name: "n1".to_owned(),
             folder: folder.join("redlatch"),
@@ -386,7 +377,7 @@ mod tests {
     }
 
     fn refused(arguments: &Enrol) -> String {
-        let failure = create(arguments, None, 0).expect_err("it must be refused");
+        let failure = create(arguments).expect_err("it must be refused");
         assert_eq!(failure.code, ExitCode::Usage, "{failure}");
         failure.to_string()
     }
@@ -395,7 +386,7 @@ mod tests {
     fn draws_private_keys_and_leaves_one_public_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (enrolment, file) = create(&arguments, None, 0).expect("enrolled");
+        let (enrolment, file) = create(&arguments).expect("enrolled");
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
@@ -409,12 +400,12 @@ mod tests {
     fn a_repeated_enrolment_keeps_the_keys() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (first, file) = create(&arguments, None, 0).expect("enrolled");
-        assert_eq!(create(&arguments, None, 0).expect("the same").0, first);
+        let (first, file) = create(&arguments).expect("enrolled");
+        assert_eq!(create(&arguments).expect("the same").0, first);
         // As if the command had been killed before it wrote the last files.
         std::fs::remove_file(&file).expect("removed");
         std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
-        let (finished, _) = create(&arguments, None, 0).expect("finished");
+        let (finished, _) = create(&arguments).expect("finished");
         assert_eq!(finished.keys["log"], first.keys["log"]);
         assert_ne!(finished.keys["record"], first.keys["record"]);
         assert_eq!(finished.tls_key, first.tls_key);
@@ -423,7 +414,7 @@ mod tests {
     #[test]
     fn refuses_another_party_in_the_same_folder() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path()), None, 0).expect("enrolled");
+        create(&node(folder.path())).expect("enrolled");
         let text = refused(&person(folder.path()));
         assert!(text.contains("node/n1") && text.contains("person/anna"), "{text}");
         let renamed = Enrol { name: "n2".to_owned(), ..node(folder.path()) };
@@ -433,7 +424,7 @@ mod tests {
     #[test]
     fn refuses_to_change_a_finished_enrolment() {
         let folder = tempfile::tempdir().expect("a folder");
-        create(&node(folder.path()), None, 0).expect("enrolled");
+        create(&node(folder.path())).expect("enrolled");
         let moved = Enrol { address: Some("other.example.com".to_owned()), ..node(folder.path()) };
         assert!(refused(&moved).contains("another address"));
     }
@@ -442,7 +433,7 @@ mod tests {
     fn refuses_a_key_that_others_can_read() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        create(&arguments, None, 0).expect("enrolled");
+        create(&arguments).expect("enrolled");
         for name in ["keys/log.key", "tls/tls.key"] {
             let path = arguments.folder.join(name);
             let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
@@ -457,9 +448,9 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = Enrol { role: PartyRole::Verifier, name: "v1".to_owned(), ..node(folder.path()) };
         let path = arguments.folder.join("keys/share.passphrase");
-        create(&arguments, None, 0).expect("enrolled");
+        create(&arguments).expect("enrolled");
         let first = file::read_private(&path).expect("private");
-        create(&arguments, None, 0).expect("the same");
+        create(&arguments).expect("the same");
         assert_eq!(file::read_private(&path).expect("private"), first);
     }
 

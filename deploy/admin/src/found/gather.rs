@@ -57,23 +57,17 @@ pub struct Gather {
     /// Replace a plan that was edited by hand.
     #[arg(long)]
     pub force: bool,
+    /// What a party does if its build is not listed.
+    #[arg(long, value_name = "POLICY", default_value = "refuse")]
+    pub boot_policy: BootChoice,
 }
 
-/// Writes the plan, even if it has problems. The answer lists these problems. The plan gets the default boot policy,
-/// which refuses every build that is not listed.
+/// Writes the plan, even if it has problems. The answer lists these problems.
 ///
 /// # Errors
 /// [`Failure`] if a file is neither an enrolment nor a passkey, or if an edited plan would be lost.
 pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
-    gather_with_boot_policy(request, BootChoice::default())
-}
-
-/// Like [`gather`], with this boot policy.
-///
-/// # Errors
-/// As [`gather`].
-pub fn gather_with_boot_policy(request: &Gather, boot_policy: BootChoice) -> Result<Advised<FoundingPlan>, Failure> {
-    let plan = Plan { boot_policy: Some(boot_policy), ..read_all(request)? };
+    let plan = Plan { boot_policy: Some(request.boot_policy), ..read_all(request)? };
     write(&request.out, &plan, request.force)?;
     let answer = answer(&request.out, &plan);
     let next = if answer.problems.is_empty() {
@@ -297,6 +291,7 @@ mod tests {
             evidence_rule: false,
             runners: Vec::new(),
             force: false,
+            boot_policy: BootChoice::Refuse,
         }
     }
 
@@ -349,8 +344,10 @@ mod tests {
         let request = arguments(folder.path());
         assert_eq!(problems_of(&request), Ok(0));
         assert_eq!(signed_boot_policy(&request.out), BootPolicy::Refuse);
-        gather_with_boot_policy(&request, BootChoice::Alarm).expect("a plan");
+        let request = Gather { boot_policy: BootChoice::Alarm, ..request };
+        gather(&request).expect("a plan");
         assert_eq!(signed_boot_policy(&request.out), BootPolicy::Alarm);
+        let request = Gather { boot_policy: BootChoice::Refuse, ..request };
         assert!(problems_of(&request).is_err(), "the choice must not get lost");
     }
 

@@ -63,8 +63,9 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         checks: Vec::new(),
         protections: Vec::new(),
         evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,
+        boot_policy: plan.boot_policy(),
     };
-    Ok(founding::genesis_with_boot_policy(terms, plan.boot_policy()))
+    Ok(founding::genesis(terms))
 }
 
 /// Signs a genesis with the root's key.

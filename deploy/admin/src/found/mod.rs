@@ -44,11 +44,11 @@ pub(crate) mod system;
 mod terms;
 
 pub use configs::Repository;
-pub use enrol::{Enrol, enrol, enrol_with_ports, enrol_with_token};
+pub use enrol::{Enrol, enrol};
 pub use enrolment::PartyRole;
-pub use gather::{Gather, gather, gather_with_boot_policy};
+pub use gather::{Gather, gather};
 pub use install::{Install, Installed, install};
 pub use pages::PagesConfig;
 pub use plan::BootChoice;
-pub use sign::{Sign, sign, sign_with_token};
+pub use sign::{Sign, sign};
 pub use start::{Agree, Start, agree, start};

@@ -58,6 +58,10 @@ pub struct Sign {
     /// Folder of --requests, to which the authority has added the certificates.
     #[arg(long, value_name = "DIR", requires = "authority")]
     pub certificates: Option<PathBuf>,
+    /// Generate the root's key in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. The key
+    /// cannot be copied, so this needs --one-copy.
+    #[arg(long, value_name = "URI")]
+    pub token: Option<TokenUri>,
 }
 
 /// What the root's machine writes.
@@ -82,24 +86,12 @@ impl Sign {
 /// Signs the organism of a plan, if `confirm` accepts its terms.
 ///
 /// # Errors
-/// [`Failure`] if the plan has problems, the clock is wrong, or a medium cannot be used.
+/// [`Failure`] if the plan has problems, the clock is wrong, or a medium or the token cannot be used.
 pub fn sign(
     arguments: &Sign,
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Advised<SignedFounding>, Failure> {
-    sign_with_token(arguments, None, confirm)
-}
-
-/// Like [`sign`]. If `token` names a hardware token, the root's key is generated in that token.
-///
-/// # Errors
-/// As [`sign`], or if the token fails.
-pub fn sign_with_token(
-    arguments: &Sign,
-    token: Option<&TokenUri>,
-    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
-) -> Result<Advised<SignedFounding>, Failure> {
-    if token.is_some() && !arguments.one_copy {
+    if arguments.token.is_some() && !arguments.one_copy {
         return Err(Failure::new(ExitCode::Usage, "a key in a token has no second copy")
             .hint("pass --one-copy to accept that: without this key you cannot replace a lost sentinel or actuator"));
     }
@@ -118,7 +110,7 @@ pub fn sign_with_token(
     };
     let created_at = earlier_genesis.as_ref().map_or(now, |it| it.record().created_at);
     check_confirmed(confirm(&terms::of(&plan, created_at)?)?, "signed")?;
-    let root = media.root_key(token)?;
+    let root = media.root_key(arguments.token.as_ref())?;
     let genesis = match earlier_genesis {
         Some(genesis) => genesis,
         None => signed_genesis(&plan, &root, now)?,

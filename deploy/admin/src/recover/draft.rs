@@ -57,6 +57,9 @@ pub struct DraftRecovery {
     /// What else the act changes.
     #[command(flatten)]
     pub changes: Changes,
+    /// The lost parties that the act replaces.
+    #[command(flatten)]
+    pub replacements: Replacements,
 }
 
 /// A value of `--node`.
@@ -74,41 +77,25 @@ fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
     Ok(ReplacedNode { name: name.to_owned(), record: record.into() })
 }
 
-/// Drafts the act that begins a new history after what was collected.
+/// Drafts the act that begins a new history after what was collected. No node has to answer.
+///
+/// Only an act that replaces parties opens `operator`: the new hosts get addresses and pins from its configuration.
 ///
 /// # Errors
-/// [`Failure`] if nothing was collected, or if the nodes would refuse the act.
-pub fn draft_act(arguments: &DraftRecovery, reporter: &Reporter) -> Result<Advised<DraftedAct>, Failure> {
-    write_draft(arguments, None, reporter)
-}
-
-/// Like [`draft_act`], for an act that also replaces lost parties. Their new hosts get addresses and pins from the
-/// configuration of `operator`. No node has to answer, and a repeat is safe.
-///
-/// # Errors
-/// As [`draft_act`], or if an enrolment fits no seat.
-pub fn draft_act_replacing(
-    operator: &Client,
+/// [`Failure`] if nothing was collected, if an enrolment fits no seat, or if the nodes would refuse the act.
+pub fn draft_act(
+    operator: impl FnOnce() -> Result<Client, Failure>,
     arguments: &DraftRecovery,
-    replacements: &Replacements,
     reporter: &Reporter,
 ) -> Result<Advised<DraftedAct>, Failure> {
-    write_draft(arguments, Some((operator, replacements)), reporter)
-}
-
-/// Drafts the act, checks it and writes it. For an act with successors, `replacing` has the operator's client and the
-/// options that name the successors.
-fn write_draft(
-    arguments: &DraftRecovery,
-    replacing: Option<(&Client, &Replacements)>,
-    reporter: &Reporter,
-) -> Result<Advised<DraftedAct>, Failure> {
+    let replacements = &arguments.replacements;
+    let operator = (!replacements.enrolments.is_empty()).then(operator).transpose()?;
     let out = reporter.destination(&arguments.out)?;
     // Check every input first, because deciding the leaves again takes long.
     let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
     collected(&TileFolder::new(&arguments.folder))?;
     // With successors, a repeat may find its own draft. `create_once` accepts that below.
-    if replacing.is_none() && out.file().is_some_and(std::path::Path::exists) {
+    if operator.is_none() && out.file().is_some_and(std::path::Path::exists) {
         let path = arguments.out.clone();
         return Err(FileError::Exists { path }.into());
     }
@@ -116,13 +103,13 @@ fn write_draft(
     for node in &arguments.nodes {
         replaced.push((node.name.as_str(), record::read(&node.record)?));
     }
-    let successors = replacing.map(|(operator, request)| read_successors(operator, request, &arguments.folder));
+    let successors = operator.as_ref().map(|it| read_successors(it, replacements, &arguments.folder));
     let mut successors = successors.transpose()?.unwrap_or_default();
     let (state, findings) = Backup::read(&arguments.folder, reporter)?.into_kept()?;
     findings.acts.iter().for_each(|it| successors.learn_act(it));
     let mut draft = draft_with(&state, &findings, &arguments.changes, &replaced, arguments.history, &successors)?;
     let rules = InForce::read(&view::in_force(&state.authority).ok_or_else(no_genesis)?)?;
-    draft.setup = replacing.map(|(operator, _)| successors.setup(operator, &rules, &draft.act.roster)).transpose()?;
+    draft.setup = operator.map(|it| successors.setup(&it, &rules, &draft.act.roster)).transpose()?;
     check(state, &draft)?;
     create_once(&out, draft.text().as_bytes())?;
     let mut must_replace = missing_verifiers(&draft.act.roster, &findings, &successors);

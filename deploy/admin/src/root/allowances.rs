@@ -3,19 +3,19 @@
 
 use clap::Args;
 use redlatch_client::Failure;
+use redlatch_client::in_force::InForce;
 use redlatch_journal::founding::needs_served_passkeys;
-use redlatch_types::records::{Allowance, HumanKeyV1, SafetyKernelV1};
+use redlatch_types::records::{Allowance, HumanKeyV1, RootActV1, SafetyKernelV1};
 
 /// The allowances that an act gives or removes.
 #[derive(Args, Default)]
-#[non_exhaustive]
 pub struct Allowances {
     /// With agents-alone, agents on one server can earn the right to act without persons. With served-passkeys, the
     /// passkeys of a served console can change and reset the organism, and promote releases. May be repeated.
-    #[arg(long, value_name = "ALLOWANCE", conflicts_with = "enrolments")]
+    #[arg(long, value_name = "ALLOWANCE")]
     pub allow: Vec<Allowance>,
     /// Remove an allowance; may be repeated. Without agents-alone, the mode returns to HUMAN_GATED.
-    #[arg(long, value_name = "ALLOWANCE", conflicts_with = "enrolments")]
+    #[arg(long, value_name = "ALLOWANCE")]
     pub forbid: Vec<Allowance>,
 }
 
@@ -25,9 +25,16 @@ impl Allowances {
         self.allow.is_empty() && self.forbid.is_empty()
     }
 
+    /// Makes the act give and remove the named allowances.
+    pub(super) fn add_to(&self, act: &mut RootActV1, in_force: &InForce) -> Result<(), Failure> {
+        self.apply(&mut act.kernel)?;
+        let passkeys = act.persons_optional.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
+        self.check_passkeys(passkeys, in_force.constitution.human_approvals_required)
+    }
+
     /// Refuses to forbid served passkeys if too few persons could then approve the reset after the act. The early check
     /// saves a wasted trip to the root's machine.
-    pub(super) fn check_passkeys(&self, keys: &[HumanKeyV1], approvals: u64) -> Result<(), Failure> {
+    fn check_passkeys(&self, keys: &[HumanKeyV1], approvals: u64) -> Result<(), Failure> {
         let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at_optional.is_none()).cloned());
         if self.forbid.contains(&Allowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
             return Err(Failure::usage("without served passkeys, too few persons could reset the organism")
@@ -38,7 +45,7 @@ impl Allowances {
 
     /// Sets the named allowances in the kernel. Refuses an allowance that would not change, because the act would then
     /// freeze everything for nothing.
-    pub(super) fn apply(&self, kernel: &mut SafetyKernelV1) -> Result<(), Failure> {
+    fn apply(&self, kernel: &mut SafetyKernelV1) -> Result<(), Failure> {
         if self.forbid.contains(&Allowance::AgentsAlone) && !kernel.is_one_server() {
             return Err(Failure::usage("on separate servers, persons choose whether agents act alone")
                 .hint("redlatch propose mode HUMAN_GATED"));

@@ -34,7 +34,6 @@ const NO_END: u64 = 253_402_300_799_000;
 
 /// The parties that an act replaces.
 #[derive(Args, Default)]
-#[non_exhaustive]
 pub struct Replacements {
     /// New enrolment of a node, verifier, sentinel or actuator that has lost its keys, under its old name; may be
     /// repeated. Needs an operator's configuration. The new host installs the signed act.

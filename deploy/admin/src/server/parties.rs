@@ -112,8 +112,10 @@ impl Party {
             domain: ONE_SERVER_DOMAIN.parse().ok().filter(|_| is_seat),
             program: None,
             request: None,
+            token: None,
+            port_offset: self.port_offset,
         };
-        found::enrol_with_ports(&request, None, self.port_offset)?;
+        found::enrol(&request)?;
         enrolment::read(&self.enrolment_file())
     }
 

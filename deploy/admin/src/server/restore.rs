@@ -153,8 +153,9 @@ async fn sign_act(
     recover::collect(operator, &Collect { folder: folder.clone(), ..Collect::default() }, &Reporter::default()).await?;
     let out = work_file("draft");
     host::delete(&out)?;
-    let draft = DraftRecovery { folder, out, changes: Changes::with_reason(REASON), ..DraftRecovery::default() };
-    recover::draft_act_replacing(&operator()?, &draft, &replacements, reporter)?;
+    let changes = Changes::with_reason(REASON);
+    let draft = DraftRecovery { folder, out, changes, replacements, ..DraftRecovery::default() };
+    recover::draft_act(operator, &draft, reporter)?;
     let head = signed_head(&TileFolder::new(&draft.folder))?;
     reporter.notice(output::lines(&[
         ("organism", head.checkpoint.origin.organism.to_string()),

@@ -116,9 +116,9 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
     match command {
         EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
         EffectCommand::Call { action, arguments, inputs, realm, patience, event_id, again } => {
-            let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false };
             let run = if again { Run::Again } else { Run::First };
-            common.print_result(caller(common)?.call_run(&call, run, time_limit(patience.wait)).await, called_text)
+            let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false, run };
+            common.print_result(caller(common)?.call(&call, time_limit(patience.wait)).await, called_text)
         }
         EffectCommand::Wait { intent, patience } => {
             let client = caller(common)?;

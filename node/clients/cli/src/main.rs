@@ -73,7 +73,7 @@ enum Command {
     #[command(hide = true)]
     Init(admin::found::Init),
     /// Create the keys of one party of a production organism, on the host that uses them.
-    Enrol(admin::found::EnrolCommand),
+    Enrol(found::Enrol),
     /// Found a production organism: plan it, sign it, agree to it and start it.
     Found {
         #[command(subcommand)]

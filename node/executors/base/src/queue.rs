@@ -27,18 +27,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// first.
 ///
 /// The work runs on a thread of its own, so that waiting for git delays no rollback. Another thread publishes the
-/// receipts meanwhile.
+/// receipts meanwhile. The service's reports to the nodes include `faults`.
 pub async fn carry(
-    config: PathBuf,
-    repository: Name,
-    open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
-    stopped: impl Future<Output = ()> + Send + 'static,
-) {
-    carry_and_report(config, repository, Faults::default(), open, stopped).await;
-}
-
-/// Like [`carry`], and includes `faults` in the service's reports to the nodes.
-pub async fn carry_and_report(
     config: PathBuf,
     repository: Name,
     faults: Faults,

@@ -20,7 +20,7 @@ use redlatch_base::exit::Failure;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::queue::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::queue::carry_and_report;
+use redlatch_executor::queue::carry;
 use redlatch_executor::service::{Shell, ShellHandle};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
@@ -101,7 +101,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let name = &configured.gate.identity().repository;
     let faults = Faults::default();
-    let queue = carry_and_report(config.to_owned(), name.clone(), faults.clone(), open_repository, stopped);
+    let queue = carry(config.to_owned(), name.clone(), faults.clone(), open_repository, stopped);
     let diagnostics = &shell.diagnostics;
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(diagnostics, name.to_string(), faults);

@@ -27,7 +27,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
-use redlatch_executor::queue::carry_and_report;
+use redlatch_executor::queue::carry;
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
@@ -300,7 +300,7 @@ impl RepositoryContext {
         };
         loop {
             let stopped = until_disconnected(config.clone());
-            carry_and_report(config.clone(), repository.clone(), faults.clone(), open.clone(), stopped).await;
+            carry(config.clone(), repository.clone(), faults.clone(), open.clone(), stopped).await;
             until_connected(config.clone()).await;
         }
     }

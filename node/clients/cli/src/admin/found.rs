@@ -9,8 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
 use redlatch_admin::found::init::{self, Shape};
-use redlatch_admin::found::{self, Agree, BootChoice, Enrol, Gather, Sign, Start};
-use redlatch_base::keys::TokenUri;
+use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
 use redlatch_terminal::{Common, Done, output};
@@ -26,37 +25,14 @@ pub(crate) struct Init {
     shape: Shape,
 }
 
-#[derive(Args)]
-pub(crate) struct EnrolCommand {
-    #[command(flatten)]
-    request: Enrol,
-    /// Generate the signing keys in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. Only for
-    /// nodes, verifiers, sentinel and actuator.
-    #[arg(long, value_name = "URI")]
-    token: Option<TokenUri>,
-    /// Add 10, 20, 30 or 40 to the party's ports, because its server has another party of the same role.
-    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
-    port_offset: u16,
-}
-
 #[derive(Subcommand)]
 pub(crate) enum FoundCommand {
     /// Gather the enrolments and the persons' passkeys into one plan that people can read and edit.
-    Plan {
-        #[command(flatten)]
-        request: Gather,
-        /// What a party does if its build is not listed.
-        #[arg(long, value_name = "POLICY", default_value = "refuse")]
-        boot_policy: BootChoice,
-    },
+    Plan(Gather),
     /// Show every term of a founding plan, and sign the organism with the root's key. Needs no network.
     Sign {
         #[command(flatten)]
         request: Box<Sign>,
-        /// Generate the root's key in this PKCS #11 token: pkcs11:token=LABEL?module-path=LIBRARY&pin-source=FILE. The key
-        /// cannot be copied, so this needs --one-copy.
-        #[arg(long, value_name = "URI")]
-        token: Option<TokenUri>,
         #[command(flatten)]
         confirmation: Confirmation,
     },
@@ -95,8 +71,8 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
     Ok(0)
 }
 
-pub(crate) fn enrol(command: &EnrolCommand, common: &Common) -> Done {
-    print(common, &found::enrol_with_ports(&command.request, command.token.as_ref(), command.port_offset)?, |it| {
+pub(crate) fn enrol(request: &Enrol, common: &Common) -> Done {
+    print(common, &found::enrol(request)?, |it| {
         output::lines(&[
             ("party", it.party.clone()),
             ("file", it.file.clone()),
@@ -107,16 +83,14 @@ pub(crate) fn enrol(command: &EnrolCommand, common: &Common) -> Done {
 
 pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
     match command {
-        FoundCommand::Plan { request, boot_policy } => {
-            let plan = found::gather_with_boot_policy(request, *boot_policy)?;
+        FoundCommand::Plan(request) => {
+            let plan = found::gather(request)?;
             print(common, &plan, plan_text)?;
             Ok(if plan.answer.problems.is_empty() { 0 } else { ExitCode::Usage as u8 })
         }
-        FoundCommand::Sign { request, token, confirmation } => print(
-            common,
-            &found::sign_with_token(request, token.as_ref(), |terms| confirmation.ask(terms))?,
-            signed_text,
-        ),
+        FoundCommand::Sign { request, confirmation } => {
+            print(common, &found::sign(request, |terms| confirmation.ask(terms))?, signed_text)
+        }
         FoundCommand::Agree(request) => {
             common.print(&found::agree(&common.client("approver")?, request).await?, founding_text)
         }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::restore;
-use redlatch_admin::root::Replacements;
 use redlatch_base::config::{self, ENV_FILE, Sources};
 use redlatch_client::answer::{Collected, RestoredStores};
 use redlatch_client::{ExitCode, Failure, environment};
@@ -25,12 +24,7 @@ pub(crate) enum RecoverCommand {
     /// Ask every survivor what a backup lacks, and store it in the backup. Repeat it when you learn more.
     Collect(Collect),
     /// Draft the act of the root that begins a new history after a backup.
-    Draft {
-        #[command(flatten)]
-        request: Box<DraftRecovery>,
-        #[command(flatten)]
-        replacements: Replacements,
-    },
+    Draft(Box<DraftRecovery>),
 }
 
 #[derive(Args)]
@@ -52,13 +46,9 @@ pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
             let collected = recover::collect(|| common.client("operator"), request, reporter).await?;
             print(common, &collected, collected_text)
         }
-        RecoverCommand::Draft { request, replacements } => {
+        RecoverCommand::Draft(request) => {
             output::keep_apart(&request.out);
-            let drafted = if replacements.enrolments.is_empty() {
-                recover::draft_act(request, reporter)?
-            } else {
-                recover::draft_act_replacing(&common.client("operator")?, request, replacements, reporter)?
-            };
+            let drafted = recover::draft_act(|| common.client("operator"), request, reporter)?;
             print(common, &drafted, draft_text)
         }
     }

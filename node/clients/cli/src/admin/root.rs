@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use redlatch_admin::root::{self, Allowances, DraftAct, Replacements, SignAct};
+use redlatch_admin::root::{self, DraftAct, SignAct};
 use redlatch_client::answer::DraftedAct;
 use redlatch_terminal::{Common, Done, output};
 
@@ -13,14 +13,7 @@ use super::{Confirmation, print};
 #[derive(Subcommand)]
 pub(crate) enum RootCommand {
     /// Draft an act that changes the named settings and keeps all others.
-    Draft {
-        #[command(flatten)]
-        request: Box<DraftAct>,
-        #[command(flatten)]
-        replacements: Replacements,
-        #[command(flatten)]
-        allowances: Allowances,
-    },
+    Draft(Box<DraftAct>),
     /// Show every term of a draft and sign it with the root key. Needs no network.
     Sign {
         #[command(flatten)]
@@ -38,14 +31,9 @@ pub(crate) enum RootCommand {
 
 pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
     match command {
-        RootCommand::Draft { request, replacements, allowances } => {
+        RootCommand::Draft(request) => {
             output::keep_apart(&request.out);
-            let client = common.client("operator")?;
-            let drafted = if allowances.is_empty() {
-                root::draft_replacing(&client, request, replacements).await?
-            } else {
-                root::draft_allowing(&client, request, allowances).await?
-            };
+            let drafted = root::draft(&common.client("operator")?, request).await?;
             print(common, &drafted, draft_text)
         }
         RootCommand::Sign { request, confirmation } => {

@@ -69,12 +69,15 @@ pub struct Call {
     /// this is set, or if there is no event id, the request continues the open call. Otherwise the request is refused,
     /// because the caller's chosen id would then identify no call.
     pub is_event_id_generated: bool,
+    /// The first run, or another one.
+    pub run: Run,
 }
 
 /// Which run of a call the caller asks for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Run {
     /// The first run. The journal refuses a repeat, if the action's definition says so.
+    #[default]
     First,
     /// A further run, although the same call may already be done. Persons decide.
     Again,
@@ -103,19 +106,11 @@ impl Client {
     /// Gives the effector the inputs, and freezes the call. Returns its intent, and the event id that finds it again.
     ///
     /// # Errors
-    /// [`Failure`] if the effector or the journal refuses the call.
-    pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), Failure> {
-        Ok(self.propose_run(call, Run::First).await?)
-    }
-
-    /// Like [`Client::propose_call`], for the first run or another one.
-    ///
-    /// # Errors
     /// [`Unsuccessful`] if the effector or the journal refuses the call. If the refusal is [`Refusal::RepeatedCall`],
     /// the error's answer describes the earlier call, with its output if this subject may read that.
-    pub async fn propose_run(&self, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+    pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
         let client = &self.for_call().await?;
-        let proposed = propose(client, call, run).await;
+        let proposed = propose(client, call).await;
         proposed.map_err(|it| Unsuccessful { failure: client.with_event_id(it.failure), answer: it.answer })
     }
 
@@ -143,14 +138,9 @@ impl Client {
         world::timeout(SEARCH_TIMEOUT, search).await.ok()?
     }
 
-    /// Proposes a call, and waits for its end.
+    /// Proposes a call, and waits for its end. [`Client::propose_call`] describes a refused repeat.
     pub async fn call(&self, call: &Call, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
-        self.call_run(call, Run::First, wait).await
-    }
-
-    /// Like [`Client::call`], for the first run or another one. [`Client::propose_run`] describes a refused repeat.
-    pub async fn call_run(&self, call: &Call, run: Run, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
-        let (intent, event_id) = self.propose_run(call, run).await?;
+        let (intent, event_id) = self.propose_call(call).await?;
         self.reporter().notice(format!("intent {intent}"));
         let repeats = self.repeated_call(intent).await.map(|it| it.to_string());
         if let Some(earlier) = &repeats {
@@ -281,7 +271,7 @@ fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
 }
 
 /// What the caller asks for, in a fixed order. Its digest shows whether a reused event id belongs to the same request.
-fn content(call: &Call, run: Run, staged: &v1::StageRequest) -> Content {
+fn content(call: &Call, staged: &v1::StageRequest) -> Content {
     let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
     let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
     arguments.sort();
@@ -291,20 +281,20 @@ fn content(call: &Call, run: Run, staged: &v1::StageRequest) -> Content {
         .texts("realm", &call.realm)
         .texts("arguments", arguments)
         .texts("inputs", inputs)
-        .unless("again", run == Run::Again, "false")
+        .unless("again", call.run == Run::Again, "false")
 }
 
-async fn propose(client: &Client, call: &Call, run: Run) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
     let (signer, rules) = client.signer().await?;
     let staged = read_inputs(call)?;
-    let (request, earlier_outcome) =
-        client.request(&signer, call.event_id, content(call, run, &staged).digest()?).await?;
+    let (request, earlier_outcome) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
     let reply = match earlier_outcome {
         Some(earlier_outcome) => earlier_outcome.accepted(),
         None => {
             let realm = realm_of(client, (&signer, &rules), call).await?;
             let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
-            let asked = on_current_head(client, resource, repeats::marked(&staged, run, rules.feature_level)?).await?;
+            let asked =
+                on_current_head(client, resource, repeats::marked(&staged, call.run, rules.feature_level)?).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
             if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {
                 return Ok(continued(client, call, open)?);

@@ -73,8 +73,9 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
         inputs: inputs.collect::<Result<_, Failure>>()?,
         event_id: request.key.as_ref().map(Key::event_id),
         is_event_id_generated: request.key.as_ref().is_some_and(Key::is_generated),
+        run,
     };
-    let intent = match door.client.propose_run(&request, run).await {
+    let intent = match door.client.propose_call(&request).await {
         Ok((intent, _)) => intent,
         Err(Unsuccessful { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
             return Ok(refused_repeat(failure, answer.map(|it| *it)));
