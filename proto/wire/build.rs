@@ -6,19 +6,6 @@ use std::{env, fs};
 
 use prost::Message;
 
-/// Messages for which the build adds `Eq` and `Hash`. prost does not derive these traits for a message that contains a
-/// list of messages. In release 1.0.0 these messages implement both traits, so they must keep them.
-const KEPT_HASHABLE: [&str; 8] = [
-    "EvidenceResponse",
-    "KeyResponse",
-    "MeetResponse",
-    "PartyReport",
-    "PresenceRequest",
-    "QueueRequest",
-    "QueueResponse",
-    "StepErrors",
-];
-
 fn main() -> Result<(), Box<dyn Error>> {
     let folder = Path::new("redlatch/v1");
     println!("cargo::rerun-if-changed={}", folder.display());
@@ -31,9 +18,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(&descriptor_path, descriptors.encode_to_vec())?;
 
     // Writes $OUT_DIR/redlatch.v1.rs (tonic) and $OUT_DIR/sim/redlatch.v1.rs (simulated).
-    let builder = KEPT_HASHABLE.into_iter().fold(madsim_tonic_build::configure(), |builder, message| {
-        builder.type_attribute(format!(".redlatch.v1.{message}"), "#[derive(Eq, Hash)]")
-    });
+    let builder = madsim_tonic_build::configure();
     builder.file_descriptor_set_path(&descriptor_path).skip_protoc_run().compile_protos(&protos, &includes)?;
     make_servers_strict(&out.join("redlatch.v1.rs"))
 }

@@ -19,7 +19,7 @@ use redlatch_client::propose::{self, Change, Terms};
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done, output, pasted};
 use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
-use redlatch_types::{Bytes, EventId, HumanKeyId, Name, SubjectId};
+use redlatch_types::{Bytes, EventId, GrantId, HumanKeyId, Name, SubjectId};
 
 use self::check::NamedCheck;
 pub(crate) use self::check::TestOptions;
@@ -391,11 +391,7 @@ impl From<GrantChange> for Change {
     fn from(change: GrantChange) -> Change {
         match change {
             GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
-            // `grant` is a whole id, or else first digits or a subject's name, which the client resolves later.
-            GrantChange::Demote { grant, tier } => match pasted::id(&grant) {
-                Ok(id) => Change::DemoteGrant(id, tier),
-                Err(_) => Change::DemoteNamedGrant(grant, tier),
-            },
+            GrantChange::Demote { grant, tier } => Change::DemoteGrant(grant_name(grant), tier),
             GrantChange::Renew { grant, budget, daily_budget, life, justification } => {
                 Change::RenewGrant(grants::Renewal {
                     grant,
@@ -408,11 +404,14 @@ impl From<GrantChange> for Change {
             GrantChange::Restore { grants, tier, justification } => {
                 Change::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
             }
-            GrantChange::Revoke { grant } => {
-                pasted::id(&grant).map_or(Change::RevokeNamedGrant(grant), Change::RevokeGrant)
-            }
+            GrantChange::Revoke { grant } => Change::RevokeGrant(grant_name(grant)),
         }
     }
+}
+
+/// Removes the blanks and capitals of a pasted id. First digits and a subject's name stay as they are.
+fn grant_name(typed: String) -> String {
+    pasted::id::<GrantId>(&typed).map_or(typed, |id| id.to_string())
 }
 
 impl From<Promotion> for propose::Promotion {

@@ -304,13 +304,11 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
         Change::Evidence(it) => it.payload(client, in_force).await?,
         Change::RemoveEvidence => evidence::removal(in_force)?,
-        Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
-        Change::DemoteNamedGrant(name, tier) => grant(GrantPayload::Demote(grants::only(in_force, name)?.id(), *tier)),
+        Change::DemoteGrant(name, tier) => grant(GrantPayload::Demote(grants::id_of(in_force, name)?, *tier)),
         Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
         Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
         Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
-        Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
-        Change::RevokeNamedGrant(name) => grant(GrantPayload::Revoke(grants::only(in_force, name)?.id())),
+        Change::RevokeGrant(name) => grant(GrantPayload::Revoke(grants::id_of(in_force, name)?)),
         Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
         Change::RotateSubject(it) => {
             subject(SubjectPayload::Rotate(it.record(Some(find_subject(in_force, &it.subject)?), now)))

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
-use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
+use redlatch_types::{Bytes, HumanKeyId, Name, SubjectId};
 
 use super::block::Block;
 use super::builds::Builds;
@@ -24,7 +24,7 @@ use crate::client::request::Content;
 /// If a change names a file, the proposal depends on the file's content, and not on its path.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[expect(clippy::large_enum_variant, reason = "a box would change a released variant")]
+#[expect(clippy::large_enum_variant, reason = "a command builds only one change")]
 pub enum Change {
     /// Activate a mode.
     Mode {
@@ -41,16 +41,10 @@ pub enum Change {
     RenewGrant(Renewal),
     /// Give grants back the tier that they lost in a reset.
     RestoreGrants(Restoration),
-    /// Lower a grant to this tier.
-    DemoteGrant(GrantId, Tier),
-    /// Revoke a grant.
-    RevokeGrant(GrantId),
-    /// Like [`Change::DemoteGrant`], but names the grant by the first digits of its id, or by a subject that has only
-    /// this grant.
-    DemoteNamedGrant(String, Tier),
-    /// Like [`Change::RevokeGrant`], but names the grant by the first digits of its id, or by a subject that has only
-    /// this grant.
-    RevokeNamedGrant(String),
+    /// Lower a grant to this tier. The text is its id, the first digits, or a subject that has only this grant.
+    DemoteGrant(String, Tier),
+    /// Revoke a grant, named as in [`Change::DemoteGrant`].
+    RevokeGrant(String),
     /// Enrol a new subject.
     EnrolSubject(Subject),
     /// Replace the key and the scopes of a subject.
@@ -186,7 +180,6 @@ impl Change {
             }
             Change::PromoteGrant(it) => it.content(),
             Change::DemoteGrant(grant, tier) => of("propose grant demote").text("grant", grant).text("tier", tier),
-            Change::DemoteNamedGrant(name, tier) => of("propose grant demote").text("grant", name).text("tier", tier),
             Change::Evidence(it) => it.content(),
             Change::RemoveEvidence => of("propose evidence").text("remove", true),
             Change::Check(it) => it.content(),
@@ -207,7 +200,6 @@ impl Change {
                 of("propose subject scopes").text("subject", subject).texts("scopes", scopes)
             }
             Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
-            Change::RevokeNamedGrant(name) => of("propose grant revoke").text("grant", name),
             Change::EnrolSubject(it) => it.content("propose subject enrol"),
             Change::RotateSubject(it) => it.content("propose subject rotate"),
             Change::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),

@@ -171,6 +171,11 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
     Digest::of(&Vec::from_iter(restored.iter().filter_map(receipt).flatten()))
 }
 
+/// The id of the grant that `name` identifies. A whole id needs no lookup: the journal refuses an unknown one.
+pub(super) fn id_of(in_force: &InForce, name: &str) -> Result<GrantId, Failure> {
+    name.parse().or_else(|_| only(in_force, name).map(AutonomyGrantV1::id))
+}
+
 /// Returns the one grant that `name` identifies: `name` is the start of the grant's id, or a subject with only this
 /// grant.
 pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
