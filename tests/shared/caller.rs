@@ -224,7 +224,8 @@ impl Caller {
     /// Returns the digest of a node's state, and the number of leaves that it includes.
     pub fn state_digest(&self, node: &str) -> Option<(u64, Digest)> {
         let nodes = self.only_node(node);
-        let shown = self.run(nodes.cluster_with_state(node, Duration::from_secs(5)));
+        let request = v1::ClusterRequest { state_digest: true, ..v1::ClusterRequest::default() };
+        let shown = self.run(nodes.shown(node, request, Duration::from_secs(5)));
         let state = shown.ok()?.state_digest.expect("it was asked for");
         let digest = state.digest.try_into().expect("32 bytes");
         Some((state.tree_size, Digest(digest)))

@@ -464,12 +464,6 @@ impl Nodes {
         self.shown(node, v1::ClusterRequest::default(), deadline).await
     }
 
-    /// Like [`Nodes::cluster`], with a digest of the node's state. The node must read its whole state for that.
-    pub async fn cluster_with_state(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
-        let request = v1::ClusterRequest { state_digest: true, ..v1::ClusterRequest::default() };
-        self.shown(node, request, deadline).await
-    }
-
     /// Like [`Nodes::cluster`], with the options in `request`.
     pub async fn shown(
         &self,

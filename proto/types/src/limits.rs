@@ -150,8 +150,6 @@ pub const INTENTS_OPEN_MAX: usize = 65_536;
 pub const IDEMPOTENCY_PER_SUBJECT_MAX: usize = 65_536;
 /// Audit events that refused commands may add, for each subject and tick.
 pub const AUDITS_PER_SUBJECT_AND_TICK_MAX: u64 = 8;
-/// Stored attempts to carry out the stop of one latch. Only the latest can succeed.
-pub const SAFETY_ATTEMPTS_LIVE_PER_LATCH: usize = 1;
 /// RED entries in one segment.
 pub const RED_SEGMENT_LEN_MAX: usize = 256;
 /// Remembered REDs that arrived before their predecessors. REDs that contradict the chain have the

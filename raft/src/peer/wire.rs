@@ -43,12 +43,6 @@ pub fn vote_of(mark: &VoteMark) -> Vote {
     }
 }
 
-/// Converts a row's log id for openraft.
-#[must_use]
-pub fn log_id_of(mark: &LogMark) -> LogId {
-    LogId::new_term_index(mark.term, mark.index)
-}
-
 pub(crate) fn vote_out(vote: &Vote) -> v1::RaftVote {
     mark_out(&vote_mark(vote))
 }
@@ -154,7 +148,6 @@ mod tests {
         }
         let log_id = LogId::new_term_index(4, 17);
         assert_eq!(log_id_in(log_id_out(&log_id)), log_id);
-        assert_eq!(log_id_of(&log_mark(&log_id)), log_id);
 
         let mut table = PeerTable::default();
         table.merge_rows(&PeerRow {

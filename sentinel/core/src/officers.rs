@@ -32,7 +32,7 @@ pub struct OfficerV1 {
     pub subject: ClientIdentityV1,
 }
 
-/// All known subjects. Only some of them may order a stop: see [`Officers::may_order`].
+/// All known subjects. Only some of them may order a stop: see [`Officers::name_of`].
 #[derive(Debug, Clone, Default)]
 pub struct Officers(BTreeMap<SubjectId, OfficerV1>);
 
@@ -82,11 +82,6 @@ impl Officers {
     /// Whether this subject is proven to be revoked.
     pub fn is_revoked(&self, subject: &SubjectId) -> bool {
         self.0.contains_key(subject) && !self.is_enrolled(subject)
-    }
-
-    /// Whether the owner of this key may order a stop.
-    pub fn may_order(&self, key: &PublicKey) -> bool {
-        self.name_of(key).is_some()
     }
 
     /// The owner of this key, if the owner may order a stop.

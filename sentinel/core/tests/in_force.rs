@@ -306,7 +306,7 @@ fn an_older_enrolment_does_not_undo_a_revocation() {
     let enrolled = change(&mut world, SubjectPayload::Enrol(officer));
     let revoked = change(&mut world, SubjectPayload::Revoke("deputy".parse().unwrap()));
     let founding = genesis(&world).subjects;
-    let may = |officers: &Officers| officers.may_order(&key(60).public_key());
+    let may = |officers: &Officers| officers.name_of(&key(60).public_key()).is_some();
     // In order, in reverse order, and with a restart in between.
     let mut officers = Officers::resume(&founding, Vec::new());
     assert!(!may(&officers));
@@ -318,5 +318,5 @@ fn an_older_enrolment_does_not_undo_a_revocation() {
     assert!(officers.take(&enrolled).is_none());
     assert!(!may(&officers));
     let agent = Officers::resume(&founding, Vec::new());
-    assert!(!agent.may_order(&key(journal::AGENT).public_key()));
+    assert!(agent.name_of(&key(journal::AGENT).public_key()).is_none());
 }

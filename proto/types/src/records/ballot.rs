@@ -80,12 +80,6 @@ impl SealedVoteV1 {
     pub fn of(vote: &Envelope, verifier_id: VerifierId) -> SealedVoteV1 {
         SealedVoteV1 { scope: vote.scope, key: vote.key, verifier_id, seal: vote.digest(), signature: vote.signature }
     }
-
-    /// Rebuilds the signed vote from this sealed vote and the revealed `body`. The caller must check the result with
-    /// `Envelope::open`.
-    pub fn opened_with(&self, body: Bytes) -> Envelope {
-        Envelope { scope: self.scope, key: self.key, body, signature: self.signature }
-    }
 }
 
 /// One line of a seal list: a voter and its seal.
