@@ -4,11 +4,11 @@
 use std::path::Path;
 
 use redlatch_journal::tiles;
-use redlatch_node::tile_folder::TileFolder;
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::Answer;
 use redlatch_tests::{eventually, repository};
+use redlatch_tiles::TileFolder;
 use redlatch_types::Canonical;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;

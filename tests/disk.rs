@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_node::tile_folder::TileFolder;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
@@ -15,6 +14,7 @@ use redlatch_tests::journal::{agreed_journal, load};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command, page, preload};
 use redlatch_tests::stores::assert_replays;
+use redlatch_tiles::TileFolder;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, verify_for};

@@ -2,10 +2,10 @@
 //! *Indeterminate* means that the outcome is unknown.
 
 use redlatch_proto::answer::NoAnswer;
-use redlatch_raft::engine::StorageFault;
 use redlatch_raft::node::ReceiptWait;
 use redlatch_raft::proposal_queues::ProposeError;
 use redlatch_raft::read_point::ReadPointError;
+use redlatch_store::StorageFault;
 use redlatch_types::NodeId;
 use tonic::Status;
 

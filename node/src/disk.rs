@@ -12,10 +12,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use redlatch_base::world;
-pub use redlatch_model::settings::DiskLimits;
-use redlatch_raft::engine::{Engine, Usage};
+use redlatch_model::settings::DiskLimits;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_service::running::Running;
+use redlatch_store::{Engine, Usage};
 use redlatch_types::command::CommandKind;
 
 use crate::context::NodeContext;

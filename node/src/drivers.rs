@@ -22,11 +22,12 @@ use futures::FutureExt;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
+use redlatch_model::view;
 use redlatch_raft::cosign::CosignHold;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;
-use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, QueueLengths};
 use redlatch_service::running::Running;
+use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::records::AbortReason;
@@ -35,7 +36,6 @@ use tokio::sync::Notify;
 
 use crate::admissions;
 use crate::context::NodeContext;
-use crate::view;
 
 /// Longest time without a tick while one is due.
 pub const TICK_IDLE_MAX: Duration = Duration::from_secs(10);

@@ -3,15 +3,15 @@
 use redlatch_base::setup::{self, SetupFailure};
 use redlatch_base::transport::{Credentials, check_address};
 use redlatch_base::{PeerIdentity, Role};
+use redlatch_model::config::NodeConfig;
+use redlatch_model::settings::NodeSigningKeys;
 use redlatch_raft::config::openraft_config;
-use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::links::check_peers;
 use redlatch_raft::node::StartError;
 use redlatch_service::store::is_new;
 use redlatch_types::records::RosterV1;
 use redlatch_types::{Envelope, Name, NodeId, OrganismId, PublicKey};
 
-use crate::config::NodeConfig;
 use crate::start::StartFailure;
 
 /// The files of one node.

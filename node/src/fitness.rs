@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use redlatch_base::build_id::build_id;
 use redlatch_model::builds;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 
 use crate::context::NodeContext;
 use crate::coordinator::Party;

@@ -54,11 +54,6 @@ mod start;
 
 mod witnesses;
 
-pub use config::NodeConfig;
-pub use coordinator::PartyAddresses;
-pub use disk::DiskLimits;
 pub use files::NodeFiles;
 pub use process::{NodeParts, NodeProcess};
-pub use redlatch_model::{config, view};
-pub use redlatch_raft::tile_folder;
 pub use start::StartFailure;

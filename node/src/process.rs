@@ -17,16 +17,15 @@ use std::time::Duration;
 
 use redlatch_base::transport::{Credentials, Dialer, Limits, Listener, Routes, TransportError};
 use redlatch_base::{Role, setup, world};
-use redlatch_raft::config::Timing;
-use redlatch_raft::cosign::NodeSigningKeys;
-use redlatch_raft::engine::Engine;
+use redlatch_model::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, PartyAddresses, Timing};
+use redlatch_model::view;
 use redlatch_raft::node::{OpenedNode, RaftNode, RaftNodeConfig, StartError};
-use redlatch_raft::offload::ArchiveSettings;
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_raft::standing::Standing;
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::running::Running;
+use redlatch_store::Engine;
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope, Name, NodeId};
 use tokio::sync::Semaphore;
@@ -34,8 +33,8 @@ use tokio::sync::Semaphore;
 use crate::admissions;
 use crate::clock::ClockFitness;
 use crate::context::CLIENT_CHECKS_MAX;
-use crate::coordinator::{self, PartyAddresses, PartyClients, Progress};
-use crate::disk::{self, DiskLimits, DiskMonitor};
+use crate::coordinator::{self, PartyClients, Progress};
+use crate::disk::{self, DiskMonitor};
 use crate::drivers;
 use crate::files::node_identity;
 use crate::fitness;
@@ -45,7 +44,6 @@ use crate::metrics::{NodeMetrics, StateValues};
 use crate::pending_reds::PendingReds;
 use crate::service::{AuthorityService, NodeContext, StateDigestCache};
 use crate::start::StartFailure;
-use crate::view;
 use crate::witnesses;
 
 /// How often metrics and readiness are updated.

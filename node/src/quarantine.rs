@@ -29,10 +29,10 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
 use redlatch_proto::v1::quarantine_server::{self, QuarantineServer};
 use redlatch_raft::alarm::FatalCause;
-use redlatch_raft::engine::StorageFault;
 use redlatch_raft::node::StartError;
 use redlatch_service::diagnostics::{Diagnostics, GaugeName};
 use redlatch_service::running::Running;
+use redlatch_store::StorageFault;
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_journal::State;
-use redlatch_raft::engine::{DB_FOLDER, RocksEngine, StorageFault};
 use redlatch_raft::salvage::{LogEnd, StoppedStore};
+use redlatch_store::{DB_FOLDER, RocksEngine, StorageFault};
 
 /// The journal of a node that does not run.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ fn failure_of(data: &Path) -> impl FnOnce(StorageFault) -> SalvageFailure {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::engine::RocksOptions;
+    use redlatch_store::RocksOptions;
 
     use super::*;
 

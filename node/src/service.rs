@@ -34,7 +34,7 @@ use redlatch_link::nodes::{allowed_rollback_wait, allowed_wait};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::Digest;
 use tonic::{Request, Response, Status};
 

@@ -9,14 +9,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::quarantine::host::{QuarantinedProcess, enter_or_exit};
-use crate::{NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
+use crate::{NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore};
 use redlatch_base::exit::Failure;
 use redlatch_base::flaw::{Addresses, Flaw};
 use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, world};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::founding;
-use redlatch_raft::engine::{RocksEngine, RocksOptions};
+use redlatch_model::config::NodeConfig;
 use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
@@ -24,6 +24,7 @@ use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::is_new;
 use redlatch_service::supervisor;
+use redlatch_store::{RocksEngine, RocksOptions};
 use redlatch_types::OrganismId;
 
 /// Runs the program `redlatch-node` with the arguments of this process.

@@ -6,9 +6,9 @@ use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_raft::alarm::FatalCause;
-use redlatch_raft::engine::StorageFault;
 use redlatch_raft::node::StartError;
 use redlatch_service::running::Ended;
+use redlatch_store::StorageFault;
 use redlatch_types::OrganismId;
 
 /// Why a node does not run.

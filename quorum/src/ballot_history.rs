@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_ballot::FrozenIntent;
+use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_link::candidate_pack::SignedPack;
-use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{
     ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, RepositoryV1, VoteVerdict,
 };

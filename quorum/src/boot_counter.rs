@@ -16,11 +16,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::key_value::{Store, StoreError};
 use redlatch_base::world;
 use redlatch_link::follow::{FollowedEvent, Wanted};
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_service::diagnostics::Condition;
-use redlatch_service::store::{Store, StoreError};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::{Canonical, Refusal};

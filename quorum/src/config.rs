@@ -8,12 +8,11 @@ use std::path::PathBuf;
 
 use redlatch_ballot::Terms;
 use redlatch_ballot::missing::Tolerance;
-use redlatch_base::setup;
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::{self, Credentials, Tls};
-use redlatch_service::logs::Logs;
+use redlatch_base::{file, setup};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::is_new;
-use redlatch_service::supervisor;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GenesisV1, RosterV1};
 use redlatch_types::{Envelope, SigningKey};
@@ -178,7 +177,7 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
     let hosts = config.evaluate.git.hosts.iter();
     let logins = hosts.flat_map(|host| [&host.token_file, &host.ssh_key]);
     let files = keys.into_iter().chain(logins).chain([&config.data]).cloned();
-    files.chain(supervisor::credentials()).collect()
+    files.chain(file::credentials()).collect()
 }
 
 /// Returns which verifiers of the genesis may be offline. Fails if even all four together could not decide.

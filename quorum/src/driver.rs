@@ -12,8 +12,8 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::{Row, VerifierEffect};
+use redlatch_base::key_value::{Store, StoreError};
 use redlatch_base::world;
-use redlatch_service::store::{Store, StoreError};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
 
@@ -165,7 +165,7 @@ mod tests {
         disk.crash();
         let store = disk.open().unwrap();
         for number in 1..=3 {
-            let stored = store.get(redlatch_service::store::Table("signer"), &row(number).key());
+            let stored = store.get(redlatch_base::key_value::Table("signer"), &row(number).key());
             assert!(stored.unwrap().is_some(), "row {number} must be durable");
         }
     }

@@ -5,10 +5,10 @@
 //! prove each roster change up to the current roster, and a majority of the nodes confirms the end of the journal. So
 //! no single node can invent a seat or hide one.
 
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world;
 use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
-use redlatch_service::store::Store;
 use redlatch_types::records::RosterV1;
 
 use crate::process::VerifierParts;

@@ -16,12 +16,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::Link;
 use redlatch_base::{client_type, world};
 use redlatch_proto::v1::RememberRequest;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_service::diagnostics::Condition;
-use redlatch_service::store::Store;
 use redlatch_types::records::SentinelBeatV1;
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch, PublicKey};
 

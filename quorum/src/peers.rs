@@ -16,13 +16,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_ballot::Terms;
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::{Dialer, Service, TransportError};
 use redlatch_base::world;
 use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::diagnostics::Condition;
-use redlatch_service::store::Store;
 use redlatch_types::records::{BootClaimV1, RosterVerifier};
 use redlatch_types::{Canonical, Envelope, Refusal, Signed, VerifierId};
 

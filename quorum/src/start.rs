@@ -3,11 +3,11 @@
 use redlatch_ballot::terms::BadTerms;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::key_value::StoreError;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_service::passphrase::PassphraseError;
 use redlatch_service::running::Ended;
-use redlatch_service::store::StoreError;
 
 use crate::alarm::FatalCause;
 use crate::store::StorageError;

@@ -23,9 +23,9 @@ use redlatch_ballot::records::{BallotRecordV1, BootRecordV1, CeremonyRecordV1};
 use redlatch_ballot::verifier::Stored;
 use redlatch_ballot::witness::WitnessRecordV1;
 use redlatch_ballot::{FrozenIntent, InactiveShare, Row, ShareError};
+use redlatch_base::key_value::{Reader, Store, StoreError, Table, Writer};
 use redlatch_link::follow::TrustV1;
 use redlatch_service::passphrase::Passphrase;
-use redlatch_service::store::{Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{BootClaimV1, FindingsV1};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, Signed, VerifierId};
 
@@ -405,7 +405,7 @@ mod tests {
         };
         let vault = opened(&store, "one").unwrap();
         persist(&store, &vault, &[Row::Boot(boot)], &[]).unwrap();
-        let delete = |view: &mut dyn redlatch_service::store::Writer| view.delete(VAULT, SEALED);
+        let delete = |view: &mut dyn redlatch_base::key_value::Writer| view.delete(VAULT, SEALED);
         store.write(delete).unwrap();
         let gone = opened(&store, "one").err();
         assert!(matches!(gone, Some(StorageError::Vault(VaultError::Gone))));

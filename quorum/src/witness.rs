@@ -15,13 +15,13 @@
 use std::sync::Arc;
 
 use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing};
+use redlatch_base::key_value::Store;
 use redlatch_base::keys::seal_when_able;
 use redlatch_base::transport::Link;
 use redlatch_base::world;
 use redlatch_link::accuse::accuse;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
-use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{HeadsContradictV1, JournalHeadV1, RecoveryV1};

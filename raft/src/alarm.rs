@@ -1,6 +1,7 @@
 //! The faults that end a running node, and the alarm that reports the first of them.
 
-use crate::engine::StorageFault;
+use redlatch_store::StorageFault;
+
 use crate::peer::peers::PeerRow;
 
 /// Why the process must exit with an error. From then on the node does not serve, vote or acknowledge.

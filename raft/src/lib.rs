@@ -36,7 +36,6 @@
 //! | `peer` | connections, and what nodes remember of each other's disks |
 //! | [`heads`], `members` | signed tree heads and receipts; voters and learners |
 //! | [`archive`], `log` | the journal's leaves and proofs; the Raft log |
-//! | [`engine`], [`tile_folder`] | the crates `redlatch-store` and `redlatch-tiles` |
 //!
 //! This crate does not decide anything about intents, REDs or receipts. `machine` calls the pure
 //! crate `redlatch-journal` for that. This crate does not know the client API, the drivers or the
@@ -67,7 +66,5 @@ pub use log::{applied, batch, config, entry, log_store, runtime};
 pub use members::{membership, standing};
 pub use peer::{links, memory, peers, wire};
 pub use recovery::{salvage, seed};
-pub use redlatch_store as engine;
-pub use redlatch_tiles as tile_folder;
 pub use rpc::{network, server};
 pub use tasks::{depose, offload, read_point};

@@ -1,10 +1,10 @@
 //! The error of a node that does not start.
 
+use redlatch_store::StorageFault;
 use redlatch_types::NodeId;
 use redlatch_types::note::KeyError;
 use redlatch_types::policy::PolicyError;
 
-use crate::engine::StorageFault;
 use crate::peer::links::PeerAddressError;
 use crate::peer::peers::PeerRow;
 

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use cluster::world::{Cluster, run};
 use redlatch_base::world::timeout;
+use redlatch_model::settings::Timing;
 use redlatch_raft::alarm::FatalCause;
-use redlatch_raft::config::Timing;
 use redlatch_raft::node::{BeginError, StartError};
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 use redlatch_raft::read_point::ReadPointError;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use futures::executor::block_on;
-use redlatch_raft::engine::{Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch};
+use redlatch_store::{Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch};
 
 const DIRECTORY: &str = "REDLATCH_SYNC_TEST_DIR";
 const LOG: &str = "COUNT_SYNC_LOG";

@@ -7,10 +7,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use redlatch_base::config::{ConfigError, ExplicitSettings};
+use redlatch_base::log_config::Logs;
 use redlatch_base::setup;
 use redlatch_base::transport::{self, Credentials, Tls};
 use redlatch_cedar::Policies;
-use redlatch_service::logs::Logs;
 use redlatch_service::pins;
 use redlatch_service::pins::{PinsError, SentinelPolicy};
 use redlatch_service::store::is_new;

@@ -25,13 +25,13 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::failpoint;
+use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_cedar::Policies;
 use redlatch_link::follow::Trust;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
-use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;

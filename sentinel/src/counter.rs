@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
-use redlatch_service::store::Store;
 use redlatch_types::{Canonical, PublicKey};
 use redlatch_watch::outbox::{Head, Memory};
 

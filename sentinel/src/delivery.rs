@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
-use redlatch_base::{PeerIdentity, Role, client_type, world};
+use redlatch_base::{PeerIdentity, Role, client_type, failpoint, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
 use redlatch_proto::v1::red_line_client::RedLineClient;
-use redlatch_service::failpoint;
-use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::RosterV1;
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, OutboxEpoch};

@@ -6,10 +6,9 @@
 
 use std::sync::Arc;
 
-use redlatch_base::world;
+use redlatch_base::key_value::Store;
+use redlatch_base::{failpoint, world};
 use redlatch_service::alarm::Stopping;
-use redlatch_service::failpoint;
-use redlatch_service::store::Store;
 use redlatch_types::{Envelope, OutboxEpoch};
 use redlatch_watch::RedCall;
 use redlatch_watch::outbox;

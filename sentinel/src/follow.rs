@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
@@ -19,7 +20,6 @@ use redlatch_proto::v1::PartyReport;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
-use redlatch_service::store::Store;
 use redlatch_types::event::Event;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::proven::ProvenEvent;

@@ -11,10 +11,10 @@
 //! each record which history they have entered. So after a crash between their two writes, the next start adjusts
 //! whichever of them is still in the old history.
 
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_link::follow::Trust;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::store::Store;
 use redlatch_types::LatchNumber;
 use redlatch_watch::outbox::Head;
 

@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, RwLock};
 
 use rand_chacha::ChaCha20Rng;
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{Role, setup, world};
@@ -25,7 +26,6 @@ use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
 use redlatch_service::running::Running;
-use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::limits::{PROOF_LEVEL, REPLACEMENT_LEVEL};
 use redlatch_types::pins::ReportedPins;

@@ -8,12 +8,12 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::Limits;
 use redlatch_base::{Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};
-use redlatch_service::store::Store;
 use redlatch_types::{AutonomyEpoch, Canonical, Refusal};
 use redlatch_watch::demotion::AgentReading;
 use redlatch_watch::outbox::Progress;

@@ -12,8 +12,8 @@
 //! RED* is *settled* once the journal has latched it, or this sentinel has raised it again.
 
 use minicbor::{Decode, Encode};
+use redlatch_base::key_value::{Reader, Store, StoreError, Table, clear};
 use redlatch_link::follow::TrustV1;
-use redlatch_service::store::{Reader, Store, StoreError, Table, clear};
 use redlatch_types::{Canonical, Digest, IntentDigest, LatchNumber, OutboxEpoch, PublicKey};
 use redlatch_watch::alarms::AlarmsV1;
 use redlatch_watch::causes::CausesV1;

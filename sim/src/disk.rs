@@ -18,9 +18,7 @@ use std::time::Duration;
 use redlatch_base::world;
 use redlatch_journal::State;
 use redlatch_proto::v1;
-use redlatch_raft::engine::{
-    Durability, Engine, Family, Op, Row, SimDisk, SimEngine, StorageFault, WriteBatch, unframed,
-};
+use redlatch_store::{Durability, Engine, Family, Op, Row, SimDisk, SimEngine, StorageFault, WriteBatch, unframed};
 use redlatch_types::Digest;
 
 use crate::facts;
@@ -509,7 +507,7 @@ fn applied_in(value: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::engine::framed;
+    use redlatch_store::framed;
 
     use super::*;
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_base::exit::Failure;
+use redlatch_base::key_value::StoreError;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world;
 use redlatch_gate::effector::{carry_out, open_calls};
@@ -26,7 +27,7 @@ use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
     Bounds, Gate, GateError, GateParts, Host, Refused, check_head, is_due, let_through, reconcile, settle,
 };
-use redlatch_service::store::{SimDisk, SimStore, StoreError};
+use redlatch_service::store::{SimDisk, SimStore};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{IntentDigest, Refusal};
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use redlatch_base::Role;
-use redlatch_raft::engine::StorageFault;
+use redlatch_store::StorageFault;
 use redlatch_types::Digest;
 
 use crate::history::Settled;

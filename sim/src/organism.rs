@@ -17,7 +17,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis_at};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_journal::{Authority, founding};
-use redlatch_raft::cosign::NodeSigningKeys;
+use redlatch_model::settings::NodeSigningKeys;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::limits::{MINUTE_MS, MISSION_LEVEL};

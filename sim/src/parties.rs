@@ -22,7 +22,7 @@ use madsim::task::NodeId;
 use redlatch_actuator::{ActuatorParts, ActuatorProcess};
 use redlatch_base::transport::Dialer;
 use redlatch_base::{PeerIdentity, Role, client_type, exit, world};
-use redlatch_node::PartyAddresses;
+use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_sentinel::rules::{RulesConfig, rules};
 use redlatch_sentinel::signals::{SignalConfig, signals};

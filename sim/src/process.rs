@@ -20,14 +20,14 @@ use redlatch_base::world;
 use redlatch_base::{PeerIdentity, Role, exit};
 use redlatch_journal::Authority;
 use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_model::settings::{DiskLimits, PartyAddresses, Timing};
 use redlatch_node::quarantine::{Finding, Quarantine};
-use redlatch_node::{DiskLimits, NodeParts, NodeProcess, PartyAddresses, StartFailure};
-use redlatch_raft::config::Timing;
-use redlatch_raft::engine::{Durability, Engine, SimDisk};
+use redlatch_node::{NodeParts, NodeProcess, StartFailure};
 use redlatch_raft::node::{RaftNode, RaftRole, StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
+use redlatch_store::{Durability, Engine, SimDisk};
 use redlatch_types::Digest;
 use redlatch_types::limits::ADMISSION_LEVEL;
 

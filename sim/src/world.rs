@@ -22,7 +22,7 @@ use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use redlatch_base::transport::{self, Arrival, Fate};
 use redlatch_base::world::{Monotonic, now_unix_ms, set_clock, sleep};
-use redlatch_raft::engine::SimDisk;
+use redlatch_store::SimDisk;
 
 use crate::disk::DiskBug;
 use crate::faults::Fault;

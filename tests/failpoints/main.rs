@@ -21,7 +21,8 @@ use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::Duration;
 
-use redlatch_service::{failpoint, shell};
+use redlatch_base::failpoint;
+use redlatch_service::shell;
 
 fn main() -> ExitCode {
     redlatch_base::version::set_commit(option_env!("SOURCE_COMMIT"));

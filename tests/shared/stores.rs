@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_journal::replay::decide_again;
 use redlatch_node::salvage::StoppedNode;
-use redlatch_raft::engine::DB_FOLDER;
+use redlatch_store::DB_FOLDER;
 
 /// Decides every leaf again.
 ///
@@ -62,7 +62,7 @@ fn node_stores(folder: &Path) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::engine::{Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch};
+    use redlatch_store::{Durability, Engine, Family, RocksEngine, RocksOptions, WriteBatch};
 
     use super::*;
     use crate::StateFolder;

@@ -36,7 +36,10 @@ const EDGES: [(&str, &[&str]); 41] = [
     ),
     ("redlatch-sentinel", &["types", "proto", "base", "link", "service", "cedar", "watch"]),
     ("redlatch-actuator", &["types", "proto", "base", "link", "service"]),
-    ("redlatch-node", &["types", "proto", "base", "link", "service", "journal", "raft", "ballot", "model"]),
+    (
+        "redlatch-node",
+        &["types", "proto", "base", "link", "service", "journal", "raft", "store", "tiles", "ballot", "model"],
+    ),
     ("redlatch-gate", &["types", "proto", "base", "link", "journal"]),
     ("redlatch-model", &["types", "proto", "base", "journal"]),
     (

@@ -18,8 +18,8 @@ use redlatch_base::world::{self, JoinHandle};
 use redlatch_journal::Authority;
 use redlatch_journal::authority::IntentStage;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
 use redlatch_service::logs::INTENT_ID;
+use redlatch_store::Engine;
 use redlatch_types::records::{AuthorityVariant, FindingsV1, RosterVerifier};
 use redlatch_types::{Canonical, IntentDigest};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{admit, decide};
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::command::{HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::records::{AuthorityVariant, SentinelVerdictV1, Verdict};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};

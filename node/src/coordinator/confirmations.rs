@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::records::{ChangeConfirmationV1, FindingsV1};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 

@@ -12,12 +12,11 @@ use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
 use redlatch_base::transport::{Dialer, Link, Service, TransportError};
 use redlatch_base::world::Monotonic;
-use redlatch_base::{PeerIdentity, Role, client_type, world};
-pub use redlatch_model::settings::PartyAddresses;
+use redlatch_base::{PeerIdentity, Role, client_type, party, world};
+use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_service::pins;
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{FindingsV1, RosterV1, SealLine, SealSheetV1, VoteV1};
@@ -278,7 +277,7 @@ impl PartyClients {
             return false;
         };
         let answers_probe = match party {
-            Party::Sentinel => match pins::meet(link, None, READ_DEADLINE).await {
+            Party::Sentinel => match party::meet(link, None, READ_DEADLINE).await {
                 Ok(info) => {
                     let report = v1::PartyReport { certificate: info.certificate.map(Into::into), ..info.report };
                     self.reports().insert(Party::Sentinel, Probe::answered(report));

@@ -1,7 +1,7 @@
 //! What a node waits for before the first entry of a production journal.
 
 use redlatch_base::world::now_unix_ms;
-use redlatch_raft::engine::SimEngine;
+use redlatch_store::SimEngine;
 use redlatch_types::founding::parties;
 
 use super::*;

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use redlatch_base::exit::Failure;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
-use redlatch_raft::engine::{DB_FOLDER, Durability, Engine, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_raft::node::cut_log_mark;
+use redlatch_store::{DB_FOLDER, Durability, Engine, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_types::Digest;
 
 use super::{Cause, Finding};
@@ -164,7 +164,7 @@ fn unusable(fault: StorageFault) -> StartFailure {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::engine::{Family, Op, WriteBatch};
+    use redlatch_store::{Family, Op, WriteBatch};
 
     use super::*;
 

@@ -9,11 +9,11 @@ use std::process::Command;
 use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::transport::Credentials;
 use redlatch_base::world;
+use redlatch_model::config::NodeConfig;
 use redlatch_service::diagnostics::Diagnostics;
 
 use super::folder::{self, MarkedStore};
 use super::{Finding, Quarantine};
-use crate::config::NodeConfig;
 use crate::start::StartFailure;
 
 /// A process in quarantine, with its store.

@@ -12,7 +12,7 @@ use redlatch_journal::checks::CheckJob;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_raft::engine::{Engine, StorageFault};
+use redlatch_store::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
 use redlatch_types::records::{ActorKind, GateReceiptV1};

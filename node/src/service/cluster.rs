@@ -11,17 +11,16 @@ use std::time::Duration;
 use redlatch_base::build_id;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::Authority;
-use redlatch_model::gates;
+use redlatch_model::{gates, view};
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
 use redlatch_raft::membership::Step;
 use redlatch_raft::node::{RaftMetrics, RaftRole};
+use redlatch_store::Engine;
 use redlatch_types::NodeId;
 use redlatch_types::records::{OrganismKind, RedScope};
 use tokio::sync::Mutex;
 
 use super::{NodeContext, access, stalls};
-use crate::view;
 
 /// Pause after a copy of the state, as a multiple of the time that the copy took. So copying takes
 /// at most 1/20 of the time, however often the digest is requested.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
-use redlatch_raft::engine::{Engine, StorageFault};
+use redlatch_store::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::records::{
     AuthorityVariant, DeclineRelation, EarlierDeclineV1, PositiveAuthorityTransactionV1, RedVerdictV1,

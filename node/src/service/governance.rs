@@ -2,15 +2,15 @@
 //! level this build supports.
 
 use redlatch_base::{PeerIdentity, Role};
+use redlatch_model::view;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::records::FeatureSupportV1;
 use redlatch_types::{Canonical, Envelope};
 use tonic::Status;
 
 use super::{NodeContext, access, read};
-use crate::view;
 
 /// The rules and parties in force. The answer has no proof: a caller needs it only to write a
 /// proposal, which the journal checks.

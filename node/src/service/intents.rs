@@ -4,13 +4,13 @@
 //! proof. So a person's tool verifies an intent itself before the person decides. At feature levels at which the
 //! journal does not record approvals, only the leader answers, because only the leader knows the approvals.
 
+use redlatch_model::view;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use tonic::Status;
 
 use super::NodeContext;
-use crate::view;
 
 /// A page of the intents that have not ended.
 pub(super) fn intents<E: Engine>(context: &NodeContext<E>, after: &[u8]) -> Result<v1::IntentsResponse, Status> {

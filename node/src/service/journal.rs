@@ -8,8 +8,8 @@ use std::sync::Arc;
 use futures::Stream;
 use redlatch_base::PeerIdentity;
 use redlatch_proto::v1::{JournalLeaf, JournalRequest};
-use redlatch_raft::engine::Engine;
 use redlatch_raft::machine::AppliedPosition;
+use redlatch_store::Engine;
 use tokio::sync::watch;
 use tonic::Status;
 

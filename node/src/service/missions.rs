@@ -6,7 +6,7 @@
 use redlatch_journal::Authority;
 use redlatch_journal::mission::{Mission, Missions};
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::{Canonical, MissionNumber};
 use tonic::Status;
 

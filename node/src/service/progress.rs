@@ -13,9 +13,10 @@ use futures::future::join_all;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
+use redlatch_model::view;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::event::Event;
 use redlatch_types::records::{AgentQuorumDecisionV1, AuthorityVariant, OrganismKind, SealLine, SealSheetV1, Verdict};
 use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
@@ -24,7 +25,6 @@ use tonic::Status;
 use super::{NodeContext, digest, earlier, read};
 use crate::answer;
 use crate::coordinator::{counted_vote, long_ballot_ms, unopened_vote};
-use crate::view;
 
 /// How long the leader waits for missing findings. Clients that follow a decision wait one second
 /// for the whole answer.

@@ -12,7 +12,7 @@ use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::queue::Entry;
 use redlatch_model::gates;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::Digest;
 use redlatch_types::records::Text;
 use tonic::Status;

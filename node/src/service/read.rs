@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use redlatch_base::build_id::build_id;
 use redlatch_base::world;
+use redlatch_model::view::{self, StatusQuery};
 use redlatch_model::{builds, gates};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::event::{Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven;
@@ -22,7 +23,6 @@ use tonic::Status;
 
 use super::{NodeContext, digest, submit};
 use crate::answer;
-use crate::view::{self, StatusQuery};
 
 /// Time limit for a read point.
 const READ_POINT_DEADLINE: Duration = Duration::from_secs(2);

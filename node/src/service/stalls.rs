@@ -12,7 +12,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_journal::Authority;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_proto::v1;
-use redlatch_raft::engine::Engine;
+use redlatch_store::Engine;
 use redlatch_types::Digest;
 use redlatch_types::limits::EVALUATION_MS_MAX;
 

@@ -7,14 +7,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use redlatch_base::Role;
+use redlatch_base::{Role, failpoint};
 use redlatch_journal::EntryId;
 use redlatch_journal::{Command, IndexKey, admit};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::{SubmitRequest, SubmitResponse};
-use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, Proposal};
-use redlatch_service::failpoint;
+use redlatch_store::Engine;
 use redlatch_types::command::CommandKind;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::{Canonical, EventId, Refusal, SubjectId};

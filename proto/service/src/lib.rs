@@ -26,5 +26,3 @@ pub mod shell;
 pub mod store;
 pub mod stored_state;
 pub mod supervisor;
-
-pub use redlatch_base::failpoint;

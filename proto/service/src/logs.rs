@@ -7,12 +7,11 @@
 mod stderr;
 
 use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::log_config::{Format, Logs};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::time::SystemTime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-
-pub use redlatch_base::log_config::{Format, Logs};
 
 /// The field with the digest of the intent that a record is about.
 pub const INTENT_ID: &str = "intent_id";

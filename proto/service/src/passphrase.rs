@@ -10,8 +10,6 @@ use redlatch_base::file::CREDENTIALS;
 use redlatch_base::file::{self, FileError};
 use zeroize::Zeroizing;
 
-use crate::supervisor;
-
 /// Shortest passphrase, in bytes. Stretching cannot make up for a short one.
 pub const PASSPHRASE_LEN_MIN: usize = 16;
 
@@ -73,7 +71,7 @@ impl Passphrase {
     /// Reads a credential by name. Does not check the file's mode, because the service manager restricts access with an
     /// access control list, which the mode does not show.
     pub fn of_credential(name: &str) -> Result<Passphrase, PassphraseError> {
-        Passphrase::of_credential_in(supervisor::credentials().as_deref(), name)
+        Passphrase::of_credential_in(file::credentials().as_deref(), name)
     }
 
     fn of_credential_in(folder: Option<&Path>, name: &str) -> Result<Passphrase, PassphraseError> {

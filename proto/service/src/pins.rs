@@ -23,7 +23,6 @@ use redlatch_types::{Digest, builds};
 use serde::Serialize;
 
 pub use meet::{ExpectedParty, PartyService, Reporting, monitor_party};
-pub use redlatch_base::party::{PartyInfo, meet};
 
 /// The hint of a service that cannot start because the roster pins another build list or policy.
 pub const NOT_PINNED_HINT: &str = "install what is pinned, or have the offline root pin this: redlatch root draft";

@@ -25,9 +25,10 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::flaw::Flaw;
-use redlatch_base::private_memory;
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::{Credentials, loopback_only};
 use redlatch_base::validity::Health;
+use redlatch_base::{failpoint, private_memory};
 use redlatch_base::{version, world};
 use redlatch_types::pins::ReportedPins;
 use serde::Serialize;
@@ -35,8 +36,7 @@ use serde::de::DeserializeOwned;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::diagnostics::{self, CertificateStatus, Condition, Diagnostics, GaugeName, Readiness};
-use crate::failpoint;
-use crate::logs::{self, Logs};
+use crate::logs;
 use crate::supervisor::{self, Notification};
 
 pub use preflight::HostResources;

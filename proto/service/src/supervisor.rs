@@ -10,8 +10,6 @@ use std::time::Duration;
 
 use redlatch_base::{platform, world};
 
-pub use redlatch_base::file::credentials;
-
 /// A notification to the supervisor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Notification {

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{Access, replace_file};
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::{Credentials, Tls};
 use redlatch_base::world;
 use redlatch_fakes::certificates::{self, Authority, leaf, peer, uri};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Readiness};
-use redlatch_service::logs::Logs;
 use redlatch_service::shell::{self, Service, Settings};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;

@@ -41,8 +41,6 @@ mod verdict;
 pub use parse::{LineError, POLICY_BYTES_MAX, ParseError};
 pub use verdict::{AcceptedHead, HeadError, InvalidHead, NotMet, RequiredSigners};
 
-pub use crate::sign::forget_valid_signatures as forget_valid_lines;
-
 /// Most log lines in a policy, and most members of a group.
 pub const POLICY_MEMBERS_MAX: usize = 32;
 /// Fewest witnesses that must have cosigned.

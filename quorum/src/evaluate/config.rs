@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::setup::SetupFailure;
+use redlatch_link::model::ModelConfig;
 use redlatch_types::OrganismId;
 use redlatch_types::records::ActionClass;
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use super::evidence::EvidenceConfig;
 use super::git::{GitConfig, RequestEvaluator};
 use super::http::HttpConfig;
 use super::impact::ImpactConfig;
-use super::model::{ModelConfig, ModelEvaluator};
+use super::model::ModelEvaluator;
 use super::repositories::{Create, Exceptions, PerRepository, Repositories};
 use super::{Evaluator, Panel};
 

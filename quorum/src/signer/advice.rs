@@ -18,9 +18,9 @@ use std::sync::{Arc, PoisonError};
 
 use rand_core::RngCore;
 use redlatch_ballot::FrozenIntent;
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::logs::INTENT_ID;
-use redlatch_service::store::Store;
 use redlatch_types::records::{FindingsV1, VoteVerdict};
 use redlatch_types::{Digest, Envelope, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};

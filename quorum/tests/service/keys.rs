@@ -1,6 +1,7 @@
 //! Tests key shares at rest, and the change from one quorum key to the next.
 
-use redlatch_service::store::{SimDisk, Store, Table};
+use redlatch_base::key_value::{Store, Table};
+use redlatch_service::store::SimDisk;
 use redlatch_types::KeyEpoch;
 use redlatch_verifier::store::StorageError;
 use redlatch_verifier::{FatalCause, StartFailure, VaultError};

@@ -88,5 +88,4 @@ pub use authority::Authority;
 pub use decide::{Outcome, check_approval, decide, explain_answer};
 pub use evolve::evolve;
 pub use index::IndexKey;
-pub use redlatch_types::tree;
 pub use state::{Applied, EntryId, Log, State, TreeHead};

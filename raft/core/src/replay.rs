@@ -24,6 +24,7 @@ use redlatch_types::event::{Authorized, Basis, Event, Origination, StateRootV1};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::MissionBasis;
+use redlatch_types::tree::NodeIndex;
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, MarkerNumber, NotCanonical, OutboxEpoch, Refusal, SubjectId, TransactionId,
 };
@@ -34,7 +35,6 @@ use crate::authority::Authority;
 use crate::decide::{claims, decide, recovery};
 use crate::evolve::evolve;
 use crate::state::{EntryId, State};
-use crate::tree::NodeIndex;
 use crate::{mission, queue};
 
 /// What is wrong with a leaf.

@@ -19,6 +19,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Event, StateRootV1};
 use redlatch_types::limits::STATE_ROOT_EVERY_LEAVES;
 use redlatch_types::records::{JournalHeadV1, RootActV1};
+use redlatch_types::tree::{Frontier, NodeIndex};
 use redlatch_types::{Canonical, Digest, NotCanonical, Refusal, RosterEpoch, Signed, merkle};
 
 use crate::admit::{Command, admit};
@@ -26,7 +27,6 @@ use crate::authority::Authority;
 use crate::decide::{Outcome, decide, recovery};
 use crate::evolve::evolve;
 use crate::index::IndexKey;
-use crate::tree::{Frontier, NodeIndex};
 use crate::{mission, queue};
 
 /// The id of a Raft entry.

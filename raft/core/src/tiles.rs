@@ -21,9 +21,8 @@ use std::fmt;
 
 use redlatch_types::bytes::Digest;
 use redlatch_types::merkle::node_hash;
+use redlatch_types::tree::{Frontier, NodeIndex};
 use thiserror::Error;
-
-use crate::tree::{Frontier, NodeIndex};
 
 /// Hashes of a full tile, and leaves of a full bundle.
 pub const TILE_WIDTH: u64 = 256;
@@ -202,7 +201,7 @@ pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
 
 /// The hash of a complete subtree, from the tiles of a journal of `size` leaves. `read` yields the
 /// hashes of a tile. Returns `None` if a needed tile is missing or too short. With this function, [`Frontier::restore`]
-/// and the proofs of [`crate::tree`] need nothing but the files.
+/// and the proofs of [`redlatch_types::tree`] need nothing but the files.
 pub fn stored_hash(size: u64, node: NodeIndex, read: &mut dyn FnMut(Tile) -> Option<Vec<Digest>>) -> Option<Digest> {
     // Tiles store only every eighth level of the tree. So read the node's descendants on the nearest stored level, and
     // hash them in pairs up to the node.

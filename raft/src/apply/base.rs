@@ -14,6 +14,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
+use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::event::Event;
 use redlatch_types::policy::PolicyError;
@@ -21,7 +22,6 @@ use redlatch_types::records::GenesisV1;
 use redlatch_types::{Canonical, Digest, Envelope};
 
 use crate::archive::Archive;
-use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use crate::heads::cosign::{HeadKind, UnsignedHead};
 use crate::peer::history::HistoryGuard;
 use crate::planted::Bug;

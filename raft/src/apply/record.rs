@@ -2,7 +2,8 @@
 //! One is the last applied entry. The other is the *gap*: the leaves that the node has skipped by installing a
 //! snapshot, and must still fetch from its peers.
 
-use crate::engine::{Engine, Family, StorageFault, framed, unframed};
+use redlatch_store::{Engine, Family, StorageFault, framed, unframed};
+
 use crate::log::config::{LogId, StoredMembership};
 use crate::log::entry::{decode_membership, encode_membership};
 

@@ -12,6 +12,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redlatch_journal::State;
 use redlatch_proto::v1;
+use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::{Event, StateRootV1};
@@ -20,7 +21,6 @@ use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::{Canonical, Digest, RosterEpoch, merkle};
 
-use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use crate::heads::chain;
 use crate::heads::{CosignedHead, HeadKeys};
 use crate::log::config::{LogId, Snapshot, SnapshotMeta, StoredMembership, Vote};

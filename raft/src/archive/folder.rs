@@ -3,13 +3,12 @@
 //! A node can *offload* its oldest leaves: it moves them from the store into a folder of static files. The task in
 //! `tasks/offload.rs` does that, and reports here if the folder cannot be used. The node's status shows the problem.
 
+use redlatch_model::settings::ArchiveSettings;
+use redlatch_store::{Engine, StorageFault};
+use redlatch_tiles::TileFolder;
 use tokio::sync::watch;
 
 use super::Archive;
-use crate::engine::{Engine, StorageFault};
-use crate::tile_folder::TileFolder;
-
-pub use redlatch_model::settings::ArchiveSettings;
 
 /// The archive folder as operators see it.
 #[derive(Debug)]

@@ -22,12 +22,12 @@ pub(crate) mod folder;
 
 use redlatch_base::exit;
 use redlatch_journal::tiles::{Content, TILE_WIDTH, Tile};
-use redlatch_journal::tree::{self, Frontier, NodeIndex};
+use redlatch_store::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};
+use redlatch_tiles::{TileFolder, TileFolderError};
+use redlatch_types::tree::{self, Frontier, NodeIndex};
 use redlatch_types::{Digest, merkle};
 
-use crate::engine::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};
 use crate::planted::Bug;
-use crate::tile_folder::{TileFolder, TileFolderError};
 
 /// Most leaves that one scan of the store reads: one bundle.
 const SCAN_ROWS: usize = 256;

@@ -14,6 +14,7 @@
 //! So the links before a recovery may be missing, and its roster epoch is much higher than theirs.
 
 use redlatch_journal::Applied;
+use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
@@ -23,8 +24,7 @@ use redlatch_types::receipt::{Receipt, verify_for};
 use redlatch_types::records::RosterV1;
 use redlatch_types::{Canonical, RosterEpoch};
 
-use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
-use crate::heads::cosign::{HeadKeys, RosterStep};
+use crate::heads::{HeadKeys, RosterStep};
 
 // Each `_END` is the first key after its prefix: `0` follows `/` in ASCII.
 const PENDING_PREFIX: &[u8] = b"chain/pending/";

@@ -15,6 +15,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_base::world;
+use redlatch_model::settings::NodeSigningKeys;
+use redlatch_store::{Engine, Family, StorageFault, framed, unframed};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::event::Event;
 use redlatch_types::note::{KeyName, SignatureLine};
@@ -25,14 +27,10 @@ use redlatch_types::{Digest, RosterEpoch};
 use tokio::sync::{Notify, watch};
 
 use crate::archive::Archive;
-use crate::engine::{Engine, Family, StorageFault, framed, unframed};
+use crate::heads::{CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead};
 use crate::planted::Bug;
 use deferred::Deferred;
 use witnessed::Witnessed;
-
-pub use redlatch_model::settings::NodeSigningKeys;
-
-pub use crate::heads::{BadHead, CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead};
 
 mod deferred;
 mod witnessed;

@@ -20,9 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
+use redlatch_model::settings::Timing;
 use redlatch_types::records::GrievanceCause;
-
-use crate::log::config::Timing;
 
 /// Longest pause between two complaints of a node.
 pub(crate) const COMPLAINT_PAUSE_MAX: Duration = Duration::from_secs(60);

@@ -10,10 +10,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
+use redlatch_model::settings::Timing;
 use redlatch_types::records::GrievanceCause;
 
 use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm, LeaderWatchdog};
-use crate::log::config::Timing;
 
 /// How often this node has stopped answering a leader since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! openraft's type configuration with its aliases, and the timing and size settings with their
 //! reasons.
 
-pub use redlatch_model::settings::Timing;
 use std::sync::Arc;
 
 use openraft::type_config::alias;
 use openraft::vote::leader_id_std;
+use redlatch_model::settings::Timing;
 use serde::{Deserialize, Serialize};
 
 use crate::log::batch::Batch;

@@ -30,8 +30,8 @@ use futures::future::{BoxFuture, Shared};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
 use redlatch_base::world::{self, Monotonic};
+use redlatch_store::{Durability, Engine, Family, Row, StorageFault, WriteBatch, framed, unframed};
 
-use crate::engine::{Durability, Engine, Family, Row, StorageFault, WriteBatch, framed, unframed};
 use crate::log::admission::Admissions;
 use crate::log::config::{Entry, LeaderId, LogId, Membership, NO_CANDIDATE, StorageError, TypeConfig, Vote};
 use crate::log::entry;

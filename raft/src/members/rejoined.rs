@@ -6,7 +6,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch, framed, unframed};
+use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch, framed, unframed};
 
 const REJOIN_KEY: &[u8] = b"peer/rejoin";
 /// The record's value while the `Rejoin` is not in the journal yet. Afterwards the value is the index of its entry.
@@ -117,9 +117,9 @@ fn decode(stored: &[u8]) -> Result<DiskCoveredSince, StorageFault> {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
+    use redlatch_store::SimDisk;
 
     use super::*;
-    use crate::engine::SimDisk;
 
     #[test]
     fn no_roster_covers_a_disk_whose_log_was_cut() {

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::world;
+use redlatch_store::Engine;
 use redlatch_types::NodeId;
 use redlatch_types::records::OrganismKind;
 
 use super::{RaftNode, StartError};
-use crate::engine::Engine;
 use crate::planted::Bug;
 use crate::shared::{Raft, Shared};
 use crate::tasks::hello;

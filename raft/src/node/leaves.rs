@@ -1,9 +1,9 @@
 //! What a node reads from its disk: leaves, proofs, and the space that is left.
 
+use redlatch_store::{Engine, StorageFault, Usage};
 use redlatch_types::Digest;
 
 use super::RaftNode;
-use crate::engine::{Engine, StorageFault, Usage};
 
 /// Most bytes that one call of [`RaftNode::leaves`] reads.
 const LEAVES_BYTES_MAX: usize = 4 << 20;

@@ -10,7 +10,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch, framed, unframed};
+use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch, framed, unframed};
+
 use crate::log::config::{LogId, Vote};
 use crate::log::log_store::LogStore;
 use crate::peer::floor::PromiseFloor;

@@ -6,7 +6,7 @@ use openraft::raft::{AppendError, AppendResult};
 use redlatch_proto::v1;
 use redlatch_types::Digest;
 
-use crate::heads::cosign::SignedHead;
+use crate::heads::SignedHead;
 use crate::log::config::{LeaderId, LogId, NO_CANDIDATE, TypeConfig, Vote};
 use crate::peer::peers::{LogMark, PeerRow, PeerTable, VoteMark};
 

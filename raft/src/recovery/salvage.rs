@@ -13,12 +13,12 @@
 
 use openraft::{EntryPayload, RaftLogReader};
 use redlatch_journal::State;
+use redlatch_store::{Engine, Family, StorageFault};
 use redlatch_types::Digest;
 
 use crate::apply::base;
 use crate::apply::record::{AppliedRecord, Gap};
 use crate::archive::Archive;
-use crate::engine::{Engine, Family, StorageFault};
 use crate::log::admission::{Admitted, admitted};
 use crate::log::log_store::LogStore;
 
@@ -123,11 +123,11 @@ mod tests {
     use futures::executor::block_on;
     use openraft::storage::RaftLogStorageExt;
     use redlatch_journal::EntryId;
+    use redlatch_store::{Durability, SimDisk, SimEngine, WriteBatch};
 
     use super::*;
     use crate::apply::record::{APPLIED_KEY, GAP_KEY};
     use crate::archive;
-    use crate::engine::{Durability, SimDisk, SimEngine, WriteBatch};
     use crate::log::batch::{Batch, BatchContent};
     use crate::log::config::{Entry, LogId, StoredMembership};
     use crate::recovery::seed::seed;

@@ -20,6 +20,8 @@ use futures::executor::block_on;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
 use redlatch_journal::{Applied, IndexKey, State};
+use redlatch_store::{Durability, Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch};
+use redlatch_tiles::{CHANGED_HINT, TileFolderError};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::event::Event;
 use redlatch_types::note::KeyError;
@@ -30,9 +32,7 @@ use redlatch_types::{Digest, Envelope, Refusal, RosterEpoch, Signed};
 
 use crate::apply::base;
 use crate::archive;
-use crate::engine::{Durability, Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch};
 use crate::heads::chain;
-use crate::tile_folder::{CHANGED_HINT, TileFolderError};
 
 /// A batch is written once its leaves have this many bytes.
 const BATCH_BYTES: usize = 1 << 20;

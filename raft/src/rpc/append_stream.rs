@@ -21,9 +21,9 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use tonic::{Request, Status};
 
-use crate::engine::Engine;
 use crate::log::config::{LogId, TypeConfig, Vote};
 use crate::log::entry;
 use crate::peer::links::Session;

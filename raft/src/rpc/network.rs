@@ -21,10 +21,10 @@ use openraft::raft::{
 };
 use openraft::{EmptyNode, OptionalSend};
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use tonic::Status;
 
 use crate::apply::snapshot;
-use crate::engine::Engine;
 use crate::log::config::{LogId, NO_CANDIDATE, Snapshot, TypeConfig, Vote};
 use crate::peer::wire;
 use crate::planted::Bug;

@@ -25,6 +25,7 @@ use redlatch_base::identity::{PeerIdentity, Role};
 use redlatch_base::{keys, server_type, transport, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::peer_server::{Peer, PeerServer};
+use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::COMMAND_BYTES_MAX;
 use redlatch_types::records::{ClockReadingV1, RejoinV1};
@@ -32,7 +33,6 @@ use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope, TickNumber
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::apply::snapshot::{self, SNAPSHOT_BYTES_MAX};
-use crate::engine::Engine;
 use crate::heads::chain;
 use crate::leader::proposal_queues::Class;
 use crate::log::config::{Entry, LogId, Snapshot, TypeConfig, Vote};
@@ -619,7 +619,7 @@ fn consensus_stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("consensus has stopped: {error}"))
 }
 
-fn storage_failed(fault: crate::engine::StorageFault) -> Status {
+fn storage_failed(fault: redlatch_store::StorageFault) -> Status {
     Status::unavailable(fault.to_string())
 }
 

@@ -17,11 +17,11 @@ use openraft::async_runtime::WatchReceiver;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::State;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use redlatch_types::records::{GrievanceCause, GrievanceV1};
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};
 use tonic::Status;
 
-use crate::engine::Engine;
 use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm};
 use crate::leader::state_time_monitor::StateTimeMonitor;
 use crate::shared::{Raft, Shared};
@@ -29,7 +29,6 @@ use crate::tasks::propose;
 use crate::tasks::read_point;
 
 pub use crate::leader::state_time_monitor::STATE_TIME_STALL_MAX;
-pub use redlatch_model::deadlines::has_deadlines;
 
 /// How often this node checks the leader.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);

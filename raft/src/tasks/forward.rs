@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 
-use crate::engine::Engine;
 use crate::shared::Shared;
 
 /// Time limit for a peer to receive a command.

@@ -17,9 +17,9 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use redlatch_base::world;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use tonic::Status;
 
-use crate::engine::Engine;
 use crate::members::membership::CAUGHT_UP_ENTRIES;
 use crate::planted::Bug;
 use crate::shared::{Raft, Shared};

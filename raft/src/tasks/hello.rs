@@ -15,10 +15,10 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use redlatch_base::world;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use tonic::Status;
 
 use crate::alarm::FatalCause;
-use crate::engine::Engine;
 use crate::members::membership::Seats;
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
 use crate::peer::floor::{self, PromiseFloor};
@@ -206,9 +206,9 @@ async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
+    use redlatch_store::{Durability, SimDisk, WriteBatch};
 
     use super::*;
-    use crate::engine::{Durability, SimDisk, WriteBatch};
     use crate::members::rejoined::cut_log_mark;
     use crate::peer::peers::{LogMark, VoteMark};
 

@@ -26,20 +26,19 @@ use std::time::Duration;
 
 use redlatch_base::{exit, world};
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
-use redlatch_journal::tree::NodeIndex;
+use redlatch_model::settings::ArchiveSettings;
+use redlatch_store::{Durability, Engine, StorageFault};
+use redlatch_tiles::{TileFolder, TileFolderError};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::receipt::Receipt;
+use redlatch_types::tree::NodeIndex;
 use redlatch_types::{Digest, Envelope};
 
 use crate::archive::{self, Archive, BUNDLE_LEVEL};
-use crate::engine::{Durability, Engine, StorageFault};
 use crate::heads::CosignedHead;
 use crate::heads::chain;
 use crate::planted::Bug;
 use crate::shared::Shared;
-use crate::tile_folder::{TileFolder, TileFolderError};
-
-pub use crate::archive::folder::ArchiveSettings;
 
 /// How often the folder is checked while there is nothing to move.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -18,13 +18,13 @@ use openraft::errors::{ClientWriteError, RaftError};
 use redlatch_base::world;
 use redlatch_journal::State;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{CLOCK_SKEW_MS_MAX, TICK_AGE_MS_MAX};
 use redlatch_types::records::ClockReadingV1;
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Signed, TickNumber};
 use tonic::Status;
 
-use crate::engine::Engine;
 use crate::leader::proposal_queues::{
     self, Class, ClientCommands, FreeEntry, Proposal, ProposeError, Queues, WaitingCommand,
 };

@@ -13,10 +13,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::world;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use tonic::Status;
 
 use crate::apply::machine::AppliedPosition;
-use crate::engine::Engine;
 use crate::log::config::LogId;
 use crate::members::membership::Seats;
 use crate::peer::wire;

@@ -19,12 +19,12 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_proto::v1;
+use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::RejoinV1;
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope};
 use tonic::Status;
 
-use crate::engine::Engine;
 use crate::members::rejoined::DiskCoveredSince;
 use crate::shared::Shared;
 

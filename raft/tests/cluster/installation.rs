@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use redlatch_base::world::timeout;
-use redlatch_raft::engine::SimDisk;
 use redlatch_raft::proposal_queues::{Class, ProposeError};
+use redlatch_store::SimDisk;
 
 use super::world::{Cluster, StoppedCluster, run, try_run};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_base::world::timeout;
-use redlatch_raft::engine::{Engine, Family, unframed};
 use redlatch_raft::proposal_queues::Committed;
+use redlatch_store::{Engine, Family, unframed};
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use redlatch_base::world::timeout;
 use redlatch_raft::alarm::FatalCause;
-use redlatch_raft::engine::SimDisk;
 use redlatch_raft::node::StartError;
 use redlatch_raft::planted::Bug;
 use redlatch_raft::seed::seed;
+use redlatch_store::SimDisk;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::verify_for;
 use redlatch_types::{Envelope, NodeId};

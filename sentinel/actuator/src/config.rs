@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use redlatch_base::log_config::Logs;
 use redlatch_base::setup;
 use redlatch_base::transport::{self, Credentials, Tls};
-use redlatch_service::logs::Logs;
 use redlatch_service::pins;
 use redlatch_service::store::is_new;
 use redlatch_types::pins::ReportedPins;

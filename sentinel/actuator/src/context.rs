@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::failpoint;
+use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::Trust;
 use redlatch_link::nodes::Nodes;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::failpoint;
-use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground};

@@ -5,11 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_base::world;
+use redlatch_base::key_value::Store;
+use redlatch_base::{failpoint, world};
 use redlatch_link::nodes::Retry;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::failpoint;
-use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::{Canonical, Digest, Envelope, LatchNumber};
 

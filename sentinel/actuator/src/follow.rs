@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
-use redlatch_service::store::Store;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::SovereignActionIntentV1;

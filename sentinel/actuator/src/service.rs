@@ -8,13 +8,13 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::transport::Limits;
 use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
 use redlatch_proto::v1::red_line_server::{RedLine, RedLineServer};
-use redlatch_service::store::Store;
 use redlatch_types::{Canonical, Digest};
 use tonic::{Request, Response, Status};
 

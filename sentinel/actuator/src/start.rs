@@ -2,11 +2,11 @@
 //! advice.
 
 use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::key_value::StoreError;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_service::pins::{NOT_PINNED_HINT, PinsError};
 use redlatch_service::running::Ended;
-use redlatch_service::store::StoreError;
 use redlatch_types::pins::NotPinned;
 
 use crate::alarm::FatalCause;

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::key_value::{Pair, Store, StoreError, Table, clear};
 use redlatch_link::follow::TrustV1;
-use redlatch_service::store::{Pair, Store, StoreError, Table, clear};
 use redlatch_types::event::Ground;
 use redlatch_types::{Canonical, GroundNumber, LatchNumber};
 

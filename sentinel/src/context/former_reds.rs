@@ -14,9 +14,9 @@
 
 use std::sync::Arc;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::store::Store;
 use redlatch_types::records::{SentinelBeatV1, SentinelRedOutboxV1};
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch};
 use redlatch_watch::outbox::{Head, Memory};

@@ -12,8 +12,8 @@
 
 use std::sync::Arc;
 
+use redlatch_base::key_value::Store;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::store::Store;
 use redlatch_types::records::SentinelBeatV1;
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Envelope, Refusal};

@@ -11,9 +11,9 @@
 
 use std::sync::Arc;
 
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::store::Store;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{ActionPayload, HeadsContradictV1, SovereignActionIntentV1, Text};

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use redlatch_base::party::meet;
 use redlatch_base::transport::{Dialer, Limits, Listener, Routes, serve};
 use redlatch_base::{Role, exit::chain};
 use redlatch_service::diagnostics::Readiness;
-use redlatch_service::pins::{PartyService, meet};
+use redlatch_service::pins::PartyService;
 use redlatch_types::records::AddedPinV1;
 use redlatch_types::{Bytes, Digest};
 

@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use redlatch_base::transport::Dialer;
 use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_journal::TreeHead;
-use redlatch_journal::tree::consistency_proof;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_proto::v1::witness_response::Result as Answer;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::{Receipt, TlogProof};
+use redlatch_types::tree::consistency_proof;
 
 use super::{Tree, signed};
 use crate::liveness::all_leaves;

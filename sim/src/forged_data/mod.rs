@@ -9,11 +9,11 @@ pub mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_journal::tree::{Frontier, NodeIndex, inclusion_proof};
 use redlatch_journal::{EntryId, TreeHead};
 use redlatch_proto::v1;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::note::{Note, SignatureLine};
+use redlatch_types::tree::{Frontier, NodeIndex, inclusion_proof};
 use redlatch_types::{Digest, merkle};
 
 use crate::organism::node_name;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use redlatch_raft::engine::SimDisk;
 use redlatch_raft::proposal_queues::Class;
+use redlatch_store::SimDisk;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::AbortReason;

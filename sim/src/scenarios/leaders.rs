@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_base::world::{now_unix_ms, sleep};
-use redlatch_node::view::{self, StatusQuery};
+use redlatch_model::view::{self, StatusQuery};
 use redlatch_types::records::{RedScope, ScopeState};
 use redlatch_types::{Digest, NodeId};
 

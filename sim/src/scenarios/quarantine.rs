@@ -6,7 +6,7 @@ use std::time::Duration;
 use redlatch_base::Role;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
-use redlatch_raft::engine::{Durability, Engine, Family, SimDisk, WriteBatch};
+use redlatch_store::{Durability, Engine, Family, SimDisk, WriteBatch};
 use redlatch_types::NodeId;
 use redlatch_types::records::{RedScope, Seat};
 

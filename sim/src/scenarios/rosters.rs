@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use redlatch_raft::engine::SimDisk;
 use redlatch_raft::membership::Step;
+use redlatch_store::SimDisk;
 use redlatch_types::NodeId;
 use redlatch_types::records::{RosterPayload, Seat};
 

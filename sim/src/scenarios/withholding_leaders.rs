@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use redlatch_raft::depose::has_deadlines;
+use redlatch_model::deadlines::has_deadlines;
 use redlatch_raft::planted::{HOSTILE, Hostile};
 use redlatch_types::records::RedScope;
 

@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use redlatch_base::key_value::{Store, Table};
 use redlatch_base::world::{sleep, spawn};
 use redlatch_brain::service::runtime::{Backend, Runtime};
 use redlatch_brain::service::schedule::{Access, Limits, Verdict};
 use redlatch_service::diagnostics::Diagnostics;
-use redlatch_service::store::{SimDisk, Store, Table};
+use redlatch_service::store::SimDisk;
 
 use super::Workload;
 use crate::history::BrainEvent;

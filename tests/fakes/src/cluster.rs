@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use redlatch_base::Role;
 use redlatch_base::transport::{Credentials, Limits, Listener, Routes, serve};
 use redlatch_journal::Authority;
-use redlatch_journal::tree::{Frontier, NodeIndex, inclusion_proof};
 use redlatch_kit::{Backup, START, VERIFIERS, World, key, seal_genesis};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::AuthorityServer;
@@ -23,6 +22,7 @@ use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::*;
+use redlatch_types::tree::{Frontier, NodeIndex, inclusion_proof};
 use redlatch_types::*;
 
 use crate::certificates::Identities;

@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 
 use redlatch_ballot::witness::Presented;
-use redlatch_journal::tree::{Frontier, NodeIndex, consistency_proof, inclusion_proof};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
+use redlatch_types::tree::{Frontier, NodeIndex, consistency_proof, inclusion_proof};
 use redlatch_types::{Digest, SigningKey};
 
 /// The time in every head, in seconds.

@@ -9,11 +9,11 @@ use std::io;
 use std::time::Duration;
 
 use redlatch_base::exit::ProcessError;
+use redlatch_base::party::meet;
 use redlatch_base::transport::{Credentials, Dialer, Failed, Link, failed, status_text};
 use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
-use redlatch_service::pins::meet;
 use tokio::net::{TcpStream, lookup_host};
 use tonic::Status;
 

@@ -20,12 +20,12 @@ use std::path::PathBuf;
 
 use redlatch_base::config;
 use redlatch_base::exit::ExitCode;
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::Tls;
 use redlatch_client::Failure;
 use redlatch_client::config::{ClientConfig, MissionSources, RepositoryAddress, is_unset};
 use redlatch_gate::config::GateConfig;
 use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
-use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::GenesisV1;

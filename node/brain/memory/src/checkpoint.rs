@@ -15,8 +15,8 @@ pub(crate) mod tests;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::failpoint::reach;
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_service::failpoint::reach;
 use redlatch_types::Digest;
 use serde::{Deserialize, Serialize};
 

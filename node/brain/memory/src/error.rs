@@ -2,9 +2,9 @@
 
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::file::FileError;
+use redlatch_base::key_value::StoreError;
 use redlatch_base::keys::KeyError;
 use redlatch_brain_graph as graph;
-use redlatch_service::store::StoreError;
 
 /// A failure of this crate.
 #[derive(Debug, thiserror::Error)]

@@ -15,9 +15,10 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::failpoint::reach;
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_service::failpoint::reach;
-use redlatch_service::store::{DataFolder, RedbStore, StoreError};
+use redlatch_base::key_value::StoreError;
+use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_types::Digest;
 use serde::{Deserialize, Serialize};
 

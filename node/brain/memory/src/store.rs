@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use redlatch_base::file::{self, FileError};
+use redlatch_base::key_value::{StoreError, Table};
 use redlatch_base::text::without_byte_order_mark;
-use redlatch_service::store::{self as disk, StoreError, Table};
+use redlatch_service::store as disk;
 use redlatch_types::Digest;
 
 use crate::entry::{Entry, Sealed};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::Tls;
 use redlatch_client::ClientConfig;
 use redlatch_client::config::RepositoryAddress;
-use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
 /// The service's configuration file.

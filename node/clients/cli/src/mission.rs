@@ -14,9 +14,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_base::exit::ExitCode;
-use redlatch_client::Failure;
 use redlatch_client::attest::DedicatedProcess;
 use redlatch_client::mission::{self, Act, parse_number};
+use redlatch_client::{Failure, verification};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::BranchKind;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
@@ -377,9 +377,9 @@ impl From<ContractOptions> for mission::ContractOptions {
     }
 }
 
-impl From<Verify> for mission::Verify {
-    fn from(it: Verify) -> mission::Verify {
-        mission::Verify {
+impl From<Verify> for verification::Verify {
+    fn from(it: Verify) -> verification::Verify {
+        verification::Verify {
             mission: it.mission,
             repo: it.repo,
             commit: it.commit,

@@ -34,7 +34,7 @@
 //! | `work` | what agents do | [`land`], [`queue`], [`mission`], [`release`], [`call`], [`brain`] |
 //! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`drill`], [`autonomy`] |
 //! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
-//! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], the queue's carrier, the verification of missions |
+//! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], [`carrier`], [`verification`] |
 //!
 //! The modules beside the rooms are shared, and import from no room. A module in a room may use a module in another room,
 //! but modules never import each other in a circle.
@@ -94,5 +94,5 @@ pub use inspect::{audit, block, health, manifest, observe, status, trust_policy}
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_base::exit::ExitCode;
 pub use redlatch_types::Refusal;
-pub use services::{access, attest, duty, effect, runner, trial};
+pub use services::{access, attest, carrier, duty, effect, runner, trial, verification};
 pub use work::{brain, call, land, mission, queue, release};

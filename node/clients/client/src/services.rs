@@ -2,9 +2,9 @@
 
 pub mod access;
 pub mod attest;
-pub(crate) mod carrier;
+pub mod carrier;
 pub mod duty;
 pub mod effect;
 pub mod runner;
 pub mod trial;
-pub(crate) mod verification;
+pub mod verification;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::Failure;
+use redlatch_base::key_value::StoreError;
 use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{file, keys, setup};
 use redlatch_client::{Client, ClientConfig};
@@ -20,7 +21,7 @@ use redlatch_gate::rules::subjects::Subjects;
 use redlatch_gate::state::GateState;
 use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error};
 use redlatch_link::nodes::{self, Nodes};
-use redlatch_service::store::{DataFolder, RedbStore, StoreError};
+use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::output::note;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::queue::{Carrier, GatedRepository};
+use redlatch_client::carrier::{Carrier, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_gate::GateError;
 use redlatch_service::diagnostics::Faults;

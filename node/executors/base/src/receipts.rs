@@ -9,7 +9,7 @@ use redlatch_base::exit;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::audit::Publisher;
-use redlatch_client::queue::GatedRepository;
+use redlatch_client::carrier::GatedRepository;
 use redlatch_gate::GateError;
 use redlatch_proto::v1;
 use redlatch_terminal::output::note;

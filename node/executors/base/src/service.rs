@@ -21,7 +21,7 @@ use redlatch_terminal::output::note;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
-pub use crate::config::LoadedGate;
+use crate::config::LoadedGate;
 
 /// Pause after a round that has succeeded.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

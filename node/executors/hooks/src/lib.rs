@@ -52,8 +52,6 @@ use redlatch_terminal::{Common, Done, check_not_copied, output};
 
 use crate::attest::Attest;
 
-pub use redlatch_executor::service;
-
 /// Commands of a git gate. `--config` names the gate's own configuration.
 #[derive(Subcommand)]
 pub enum GateCommand {

@@ -14,11 +14,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::key_value::StoreError;
 use redlatch_base::world::Monotonic;
 use redlatch_client::git::{self, ObjectFormat};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::{GateError, Refused};
-use redlatch_service::store::StoreError;
 use sha1_checked::Sha1;
 use sha2::{Digest as _, Sha256};
 

@@ -14,10 +14,10 @@ use std::{fs, io};
 
 use redlatch_base::exit::Failure;
 use redlatch_base::file::FileError;
+use redlatch_client::carrier::GatedRepository;
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
-use redlatch_client::queue::GatedRepository;
 use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
 use redlatch_gate::rules::binding::ListedContents;
 use redlatch_gate::rules::settle::Pusher;

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::Failure;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::queue::{GatedRepository, RefMover};
+use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::carry;
 use redlatch_executor::service::{Shell, ShellHandle};

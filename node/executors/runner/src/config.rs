@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use redlatch_base::log_config::Logs;
 use redlatch_base::transport::Tls;
 use redlatch_client::ClientConfig;
 use redlatch_client::config::{MissionSources, RepositoryAddress};
 use redlatch_client::propose::CHECK_SECONDS;
 use redlatch_link::model::ModelConfig;
 use redlatch_relay::CiConfig;
-use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
 /// A runner's configuration file.

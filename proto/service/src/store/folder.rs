@@ -5,8 +5,7 @@ use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file::{self, FileError};
-
-use super::StoreError;
+use redlatch_base::key_value::StoreError;
 
 const LOCK: &str = "LOCK";
 

@@ -24,5 +24,4 @@ mod suite;
 pub use folder::{DataFolder, is_new};
 #[cfg(not(madsim))]
 pub use redb::RedbStore;
-pub use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer, clear};
 pub use simulated::{SimDisk, SimStore, SyncFailure};

@@ -8,9 +8,10 @@ use redb::{
     WriteTransaction,
 };
 use redlatch_base::file;
+use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
 
+use super::DataFolder;
 use super::reserved::ReservedFile;
-use super::{DataFolder, Pair, Reader, Store, StoreError, Table, Writer};
 
 const FILE: &str = "state.redb";
 const CACHE_BYTES: usize = 16 << 20;

@@ -111,7 +111,9 @@ impl StorageBackend for ReservedFile {
 mod tests {
     use std::os::unix::fs::MetadataExt;
 
-    use super::super::{DataFolder, RedbStore, Store, Table, clear};
+    use redlatch_base::key_value::{Store, Table, clear};
+
+    use super::super::{DataFolder, RedbStore};
     use super::*;
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Pair, Reader, Store, StoreError, Table, Writer};
+use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
 
 /// Most synced images that are kept for [`SimDisk::rollback`].
 const HISTORY_MAX: usize = 256;

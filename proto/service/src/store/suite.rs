@@ -1,8 +1,10 @@
 //! The test suite of all stores. It runs on redb, on redb over a disk that crashes, and on the simulated store. It also
 //! runs on stores with one planted defect each, and must notice every defect.
 
+use redlatch_base::key_value::{Pair, Store, StoreError, Table};
+
 use super::simulated::Defect;
-use super::{Pair, SimDisk, SimStore, Store, StoreError, SyncFailure, Table};
+use super::{SimDisk, SimStore, SyncFailure};
 
 const VOTES: Table = Table("votes");
 const SEALS: Table = Table("seals");

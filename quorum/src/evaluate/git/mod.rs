@@ -39,7 +39,6 @@ pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
 pub(super) use quarantine::LandingRefs;
 pub use quarantine::{Quarantine, QuarantineConfig};
-pub use redlatch_types::pattern::BadPattern;
 pub(super) use request::RequestEvaluator;
 pub use rules::{Limits, Rules, Symlinks};
 pub use settings::GitConfig;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::merkle::{leaf_hash, verify_consistency, verify_inclusion};
+use redlatch_types::tree::{consistency_proof, inclusion_proof};
 
 use super::*;
-use crate::tree::{consistency_proof, inclusion_proof};
 
 fn paths(tiles: impl Iterator<Item = Tile>) -> Vec<String> {
     tiles.map(|tile| tile.to_string()).collect()

@@ -4,12 +4,12 @@
 //! Background tasks in `tasks/exchange.rs` call these methods. A node stores a link once enough nodes have signed it,
 //! or takes the link from a peer. Later it replaces the link by one that witnesses have signed too.
 
+use redlatch_store::{Durability, Engine, StorageFault, WriteBatch};
 use redlatch_types::chain::{TrustedRoster, replaces_parties};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 
 use super::{StateMachine, corrupt};
-use crate::engine::{Durability, Engine, StorageFault, WriteBatch};
 use crate::heads::chain;
 
 /// How far `witness_links` has got in the chain of this history, so that its next call can continue there.

@@ -3,13 +3,13 @@
 
 use openraft::{EntryPayload, RaftLogReader};
 use redlatch_journal::{Applied, State};
+use redlatch_store::{Engine, StorageFault};
 
 use super::{PendingSnapshot, applied_roster, corrupt, head_of};
 use crate::apply::base::Beginning;
 use crate::apply::record::AppliedRecord;
 use crate::apply::snapshot;
 use crate::archive::Archive;
-use crate::engine::{Engine, StorageFault};
 use crate::heads::cosign::{Cosigner, HeadKind, UnsignedHead};
 use crate::log::admission::{Admitted, admitted};
 use crate::log::config::{Entry, LogId, SnapshotMeta, StoredMembership};

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::world;
+use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch};
 use redlatch_types::sign::CannotSign;
 
 use super::{CosignHold, Cosigner, HeadKind, Inner, LAST_SIGNED_KEY, UnsignedHead, encode_last};
-use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch};
 
 /// The most heads that may wait. Dropping a head loses no proof, because a later head covers its leaves too.
 const DEFERRED_MAX: usize = 256;

@@ -1,13 +1,14 @@
 //! Tests of the cosigner: order, holds, restarts.
 
 use futures::executor::block_on;
-use redlatch_journal::tree::Frontier;
+use redlatch_store::{Durability, SimDisk, SimEngine, WriteBatch};
 use redlatch_types::SigningKey;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
 use redlatch_types::records::{AutonomyEpochV1, Mode, PinnedParty, RosterNode, RosterV1, Seat};
+use redlatch_types::tree::Frontier;
 use redlatch_types::{
     AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, Scope, merkle,
 };
@@ -17,7 +18,6 @@ use super::*;
 use crate::apply::base::Beginning;
 use crate::apply::machine::StateMachine;
 use crate::archive;
-use crate::engine::{Durability, SimDisk, SimEngine, WriteBatch};
 use crate::heads::chain;
 use crate::log::log_store::LogStore;
 use crate::members::rejoined::RejoinRecord;

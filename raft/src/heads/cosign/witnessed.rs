@@ -11,12 +11,13 @@
 //!
 //! Only receipts wait for witnesses. The journal and the stop path work without them.
 
+use redlatch_store::Engine;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::note::{Note, SignatureLine};
 use tokio::sync::watch;
 
-use super::{BadHead, CosignedHead, Cosigner, Fork, Inner, OwnTree, SignedHead, degrade};
-use crate::engine::Engine;
+use super::{Cosigner, Inner, degrade};
+use crate::heads::{BadHead, CosignedHead, Fork, OwnTree, SignedHead};
 
 /// The witnessed heads that this node knows.
 #[derive(Debug, Default)]

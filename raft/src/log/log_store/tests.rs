@@ -3,9 +3,9 @@
 use futures::FutureExt;
 use futures::executor::block_on;
 use openraft::{EntryPayload, RaftLogReader};
+use redlatch_store::{SimDisk, SimEngine};
 
 use super::*;
-use crate::engine::{SimDisk, SimEngine};
 use crate::log::batch::{Batch, BatchContent};
 
 mod property;

@@ -2,11 +2,11 @@
 //! one.
 
 use redlatch_journal::tiles::TILE_WIDTH;
+use redlatch_store::{FailedWrite, SimDisk};
 use redlatch_types::checkpoint::Stage;
 
 use super::*;
 use crate::apply::base::Beginning;
-use crate::engine::{FailedWrite, SimDisk};
 use crate::planted::Bug;
 use crate::start_error::StartError;
 use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, growth_act, one_server_genesis, recovery_act};

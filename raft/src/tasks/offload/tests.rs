@@ -1,15 +1,15 @@
 //! Tests of moving leaves, with real files and a simulated store.
 
 use futures::executor::block_on;
-use redlatch_journal::tree::Frontier;
+use redlatch_store::{Family, SimDisk, SimEngine, WriteBatch};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::TlogProof;
+use redlatch_types::tree::Frontier;
 use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, Scope, Signature, SigningKey, merkle};
 use tempfile::TempDir;
 
 use super::*;
-use crate::engine::{Family, SimDisk, SimEngine, WriteBatch};
 use redlatch_kit::{World, recovery_act};
 
 const SIZE: u64 = 600;

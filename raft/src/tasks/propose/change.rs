@@ -11,8 +11,8 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{EntryPayload, Precondition};
 use redlatch_base::world;
+use redlatch_store::Engine;
 
-use crate::engine::Engine;
 use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipView, Step};
 use crate::shared::{Raft, Shared};
 use crate::tasks::handover;

@@ -12,7 +12,7 @@ const STEPS: [&str; 6] = ["snapshot", "manifest", "rename", "sync", "switch", "p
 /// In the process that suffers: its folder. The process gets SIGKILL when it reaches its step.
 pub(crate) fn suffering() -> Option<PathBuf> {
     let (folder, fatal) = (std::env::var_os(FOLDER)?, std::env::var(STEP).ok()?);
-    redlatch_service::failpoint::observe(move |step| {
+    redlatch_base::failpoint::observe(move |step| {
         if step == fatal {
             drop(Command::new("sh").args(["-c", "kill -KILL $PPID"]).status());
         }

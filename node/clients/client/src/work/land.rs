@@ -18,7 +18,7 @@
 //! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
 //!    queued or direct, that it had before.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
-//!    (see [`crate::queue::Carrier`]). Without that service, `direct` makes those steps in this process.
+//!    (see [`crate::carrier::Carrier`]). Without that service, `direct` makes those steps in this process.
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
 
 mod answer;

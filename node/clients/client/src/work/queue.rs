@@ -22,7 +22,6 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use crate::services::carrier::{Carrier, ForgeLanding, GatedRepository, ListedCommit, PullRequests, RefMover};
 pub use redlatch_journal::queue::{Entry, Step};
 
 use crate::answer::{Queue, QueueEntry};

@@ -10,7 +10,7 @@
 //!
 //! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
 
-use redlatch_client::queue::ListedCommit;
+use redlatch_client::carrier::ListedCommit;
 use serde_json::Value;
 
 use super::Kind;

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
-use redlatch_client::queue::{Entry, GatedRepository, PullRequests, Step};
+use redlatch_client::carrier::{GatedRepository, PullRequests};
+use redlatch_client::queue::{Entry, Step};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::MissionId;

@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
-use redlatch_client::queue::{Entry, GatedRepository};
+use redlatch_client::carrier::GatedRepository;
+use redlatch_client::queue::Entry;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::note;

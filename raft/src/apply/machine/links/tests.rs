@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use futures::executor::block_on;
 use redlatch_journal::State;
+use redlatch_model::settings::NodeSigningKeys;
+use redlatch_store::{SimDisk, SimEngine};
 use redlatch_types::NodeId;
 
 use super::*;
 use crate::apply::base::Beginning;
 use crate::apply::snapshot;
 use crate::archive::Archive;
-use crate::engine::{SimDisk, SimEngine};
-use crate::heads::cosign::{Cosigner, HeadKeys, NodeSigningKeys};
+use crate::heads::HeadKeys;
+use crate::heads::cosign::Cosigner;
 use crate::log::config::{LogId, Membership, SnapshotMeta, StoredMembership};
 use crate::log::log_store::LogStore;
 use crate::members::membership::Seats;

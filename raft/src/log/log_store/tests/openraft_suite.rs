@@ -5,9 +5,9 @@ use futures::{Stream, TryStreamExt};
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
+use redlatch_store::{RocksEngine, RocksOptions};
 
 use super::*;
-use crate::engine::{RocksEngine, RocksOptions};
 use crate::log::config::{EntryOutcome, Snapshot, SnapshotMeta, StoredMembership};
 
 type Kept = Option<(SnapshotMeta, Vec<u8>)>;

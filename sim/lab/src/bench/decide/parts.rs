@@ -7,12 +7,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
+use redlatch_base::key_value::{Store, Table};
 use redlatch_base::world::Monotonic;
 use redlatch_client::config::read_policy;
 use redlatch_client::{Client, Failure};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_service::store::{DataFolder, RedbStore, Store, Table};
+use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::Common;
 use redlatch_types::IntentDigest;
 use redlatch_types::in_force::InForceV1;

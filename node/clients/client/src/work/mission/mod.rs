@@ -70,7 +70,6 @@ use crate::push;
 use brief::{Caller, names, text};
 use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
 
-pub use crate::services::verification::Verify;
 pub use act::{Act, Branch, Claim, Delegation};
 pub use brief::ContractOptions;
 pub use handover::DELEGATION_CAPABILITY;

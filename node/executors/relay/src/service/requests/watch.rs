@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::queue::ForgeLanding;
+use redlatch_client::carrier::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{AskerV1, LandingMethod, PullRequestV1, Text};
