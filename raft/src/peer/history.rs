@@ -8,8 +8,7 @@
 //!
 //! A node that still has the old history could otherwise raise the term of the new nodes, or vote
 //! with them. So each call and each answer states its history under the metadata key `redlatch-history`. Nodes of the
-//! first history omit the key. Earlier builds ignore the key and do not send it, so a node of a later history refuses
-//! their answers too.
+//! first history omit the key.
 //!
 //! The key's value is not signed, and proves nothing. A node that hears of a later history fetches the chain of
 //! rosters. It ends its process only if the root has signed the act that begins that history.

@@ -26,7 +26,7 @@ pub type Client = redlatch_base::client_type!(v1::peer_client::PeerClient);
 /// [`crate::rpc::network::APPEND_BYTES_MAX`] and one more entry of 1 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
-/// The key in a call's metadata whose value is the number of the called node. Earlier builds omit it.
+/// The key in a call's metadata whose value is the number of the called node. `redlatch doctor` omits it.
 const CALLEE_KEY: &str = "redlatch-callee";
 
 /// Why a peer cannot be called.
@@ -372,7 +372,7 @@ mod tests {
     fn refuses_a_call_for_another_number() {
         let links = links();
         let mut metadata = MetadataMap::new();
-        assert!(links.check_call(&metadata).is_ok(), "a call of an earlier build");
+        assert!(links.check_call(&metadata).is_ok(), "a call that names no number");
         for callee in [1, 4] {
             links.mark_call(callee, &mut metadata);
             assert_eq!(links.check_call(&metadata).is_ok(), callee == 1);

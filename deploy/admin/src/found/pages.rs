@@ -1,7 +1,6 @@
 //! The settings of `redlatch console watch`, which serves a page that several people share.
 //!
-//! The settings have a file of their own, `pages.toml`. Earlier builds refuse an unknown key in `client.toml`, and a
-//! new member of [`ClientConfig`] would break the programs that construct this type.
+//! The settings have a file of their own, `pages.toml`.
 
 use redlatch_base::config::{self, Sources};
 use redlatch_client::{ClientConfig, Failure};

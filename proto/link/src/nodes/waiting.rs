@@ -17,7 +17,7 @@ use tonic::{Request, Streaming};
 
 use super::{ATTEMPT_TIMEOUT, Client, Nodes};
 
-/// Metadata key by which a caller lets the leader delay its answer, in milliseconds. Earlier builds ignore it.
+/// Metadata key by which a caller lets the leader delay its answer, in milliseconds.
 const WAIT_KEY: &str = "redlatch-wait-ms";
 /// How long the leader may delay an answer. An election takes longer than this, so the wait does not make a caller
 /// slower to find a new leader.
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(allowed(true, ATTEMPT_TIMEOUT), WAIT_MAX);
         assert_eq!(allowed(false, ATTEMPT_TIMEOUT), Duration::ZERO);
         assert_eq!(allowed(true, WAIT_MAX), Duration::ZERO);
-        assert_eq!(allowed_wait(&Request::new(())), Duration::ZERO, "an earlier build");
+        assert_eq!(allowed_wait(&Request::new(())), Duration::ZERO, "a caller that allows no wait");
         assert_eq!(allowed_wait(&with_wait(Request::new(((), 60 * WAIT_MAX)))), WAIT_MAX);
         assert_eq!(allowed_rollback_wait(&with_wait(Request::new(((), 60 * WAIT_MAX)))), ROLLBACK_WAIT_MAX);
     }
