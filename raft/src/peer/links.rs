@@ -23,7 +23,7 @@ use crate::peer::history::HistoryGuard;
 pub type Client = redlatch_base::client_type!(v1::peer_client::PeerClient);
 
 /// Most bytes of one message between nodes. It has room for an append of
-/// [`crate::rpc::network::APPEND_BYTES_MAX`] and one more entry of 1 MiB.
+/// `APPEND_BYTES_MAX` and one more entry of 1 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// The key in a call's metadata whose value is the number of the called node. `redlatch doctor` omits it.

@@ -32,7 +32,7 @@ use crate::planted::Bug;
 use crate::shared::Shared;
 
 /// A follower gets no further append while this many bytes of entries are unanswered.
-pub const APPEND_BYTES_MAX: usize = 2 << 20;
+pub(crate) const APPEND_BYTES_MAX: usize = 2 << 20;
 
 /// Most unanswered appends to one follower. At this limit, new entries wait, and then go together in one append.
 const UNANSWERED_MAX: usize = 8;

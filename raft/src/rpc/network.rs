@@ -31,8 +31,6 @@ use crate::planted::Bug;
 use crate::rpc::append_stream::{AppendPath, Traffic, time_for};
 use crate::shared::Shared;
 
-pub use crate::rpc::append_stream::APPEND_BYTES_MAX;
-
 /// How long the transfer of a snapshot may take in addition to the time for its bytes.
 const SNAPSHOT_ALLOWANCE: Duration = Duration::from_secs(20);
 

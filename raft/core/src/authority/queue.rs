@@ -68,8 +68,8 @@ pub struct Built {
     pub epoch: AutonomyEpoch,
 }
 
-/// What the state keeps about an open request from feature level 11 on. These fields are not in [`Entry`], because that
-/// type is part of a released interface, and cannot get new fields.
+/// What the state keeps about an open request from feature level 11 on. These fields are not in [`Entry`], because
+/// stored `StateRoot` leaves hash this layout.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RequestFacts {
