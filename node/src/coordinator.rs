@@ -46,6 +46,7 @@ use redlatch_types::{Canonical, IntentDigest, Refusal, TransactionId};
 use tokio::sync::Notify;
 
 use crate::context::NodeContext;
+use crate::held_work;
 
 use advice::AdviceRequests;
 pub(crate) use ballot::long_ballot_ms;
@@ -244,8 +245,8 @@ fn update_pauses(paused: &mut PausedSteps, ended: BTreeMap<IntentDigest, Due>, d
     });
 }
 
-/// The next step of every live intent. Leaves out intents that wait for a caller, an executor or
-/// time.
+/// The next step of every live intent. Leaves out intents that wait for a caller, an executor, time, or the
+/// raise of a held organism's level.
 fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> {
     let now = authority.clock.state_time;
     // If the boot policy refuses this node's build, skip external actions, but still advance changes of the organism.
@@ -254,7 +255,7 @@ fn due(authority: &Authority, support: &Support) -> BTreeMap<IntentDigest, Due> 
     let live = authority.unfinished_intents().filter(|(_, it)| !(is_build_refused && it.intent.action.is_external()));
     live.filter_map(|(digest, it)| {
         let due = match &it.stage {
-            IntentStage::Frozen if it.intent.expires_at <= now => None,
+            IntentStage::Frozen if it.intent.expires_at <= now || held_work::delays_decision(authority, it) => None,
             IntentStage::Frozen => decision_step(authority, support, digest, &it.intent),
             IntentStage::Authorized(_) | IntentStage::InTransaction(_) => decided_step(authority, digest),
         };

@@ -66,6 +66,14 @@ pub(crate) struct Dispatch {
     listens_since: Option<Monotonic>,
 }
 
+impl OpenJob {
+    /// Whether the job is open in a held organism too: it is one of the `running` jobs, or a cleanup after a stop.
+    pub(crate) fn goes_on_while_held(&self, running: &[Vec<u8>]) -> bool {
+        let is_cleanup = matches!(&self.kind, Kind::Duty(duty) if duty.kind == DutyKind::Clean.word());
+        is_cleanup || running.iter().any(|it| it[..] == self.id.0)
+    }
+}
+
 /// The id under which runners know one *try* of a check, that is, one request to run it.
 pub(crate) fn try_id(job: &CheckJob) -> Digest {
     Digest::of_parts(&[&job.request.job_id().0, &job.request_id.0.0])

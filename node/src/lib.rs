@@ -35,6 +35,7 @@ pub mod drivers;
 pub mod files;
 mod fitness;
 mod founding;
+mod held_work;
 pub mod ingress;
 mod metrics;
 pub mod pending_reds;

@@ -171,7 +171,7 @@ impl quarantine_server::Quarantine for QuarantineService {
 }
 
 /// Replaces the node's API, and refuses every call with this text. The service cannot simply be left out, because
-/// callers would then mistake the node for an earlier build.
+/// callers would then not learn of the quarantine.
 struct ClosedAuthority(String);
 
 macro_rules! unavailable {

@@ -96,14 +96,19 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     story.pin_builds_and_added_repositories();
     story.start_saved(["sentinel", "actuator"]);
     let olga = &story.machines["olga"];
-    let await_green_with = |obstacles: Value| {
-        eventually("the organism is green", STEP_TIMEOUT, || {
+    let await_held_with = |obstacles: Value| {
+        eventually("only the hold keeps the organism from being green", STEP_TIMEOUT, || {
             let is_expected = story.ask("upgrade check")["obstacles"] == obstacles;
-            let is_green = is_expected && olga.run("redlatch status").code == Some(0);
-            (is_green && story.ask("status")["stop_path_proven"] == true).then_some(())
+            let status = story.ask("status");
+            let problems = status["problems"].as_array()?.iter().filter(|it| it["effect"] != "degraded");
+            let is_only_held = problems.map(|it| &it["next"]).eq([&json!("Run redlatch upgrade check")]);
+            (is_expected && is_only_held && status["stop_path_proven"] == true).then_some(())
         });
     };
-    await_green_with(json!([NO_APPROVER]));
+    await_held_with(json!([NO_APPROVER]));
+    let status = olga.run("redlatch status");
+    assert!(status.code == Some(1) && status.out.contains(check), "{status:#?}");
+    assert_eq!(story.ask("upgrade check")["raise_obstacles"], json!([NO_APPROVER]));
 
     let browser = story.network.browser();
     let page = browser.page();
@@ -112,12 +117,13 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
     let passkey = story.machines["anna"].done(&format!("cat {SAVED}/anna/virtual-laptop.json"));
     page.add_credential(&page.add_authenticator(false), &serde_json::from_str(&passkey).expect("JSON"));
     story.give_ben_the_missing_scope(&page);
-    await_green_with(json!([]));
+    await_held_with(json!([]));
     assert!(olga.done(check).contains("then run redlatch raise-level"));
 
     let seen = story.enrol_newcomer("zoe", "redlatch enrol agent zoe --folder ~/redlatch", &story.own_file("zoe"));
     olga.run("redlatch admit zoe.enrol --repository demo").assert_exit(3, &["needs feature level 9"]);
     assert_eq!(story.ask("raise-level")["feature_level"], LATEST_LEVEL.to_string());
+    eventually("the organism is green", STEP_TIMEOUT, || (olga.run("redlatch status").code == Some(0)).then_some(()));
     let fingerprint = story.admit(&page, ("zoe", "zoe"), "--repository demo", &seen);
     story.answers("zoe", "redlatch install zoe.admission --folder ~/redlatch", &fingerprint);
     assert!(story.types("zoe", "redlatch governance").contains("admitted until 2028-"));

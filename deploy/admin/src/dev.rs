@@ -16,6 +16,7 @@ mod crew;
 mod ecosystem;
 mod grow;
 mod guests;
+mod level;
 mod persons;
 mod process;
 mod processes;
@@ -111,9 +112,11 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
     let ready_within = Duration::from_secs(arguments.ready_within);
     let mut own_trial = pin!(trial::try_own_check(folder, operator));
+    let mut hold = None;
     let starting = async {
         supervise_until_ready(&mut processes.started, folder, operator, ready_within).await?;
         check_builds(operator, &binary).await?;
+        hold = level::raise_at_start(operator).await;
         arguments.project.connect(folder).await?;
         if crew::is_service(folder, RUNNER.role) {
             arguments.grow(is_new, &crew, &mut processes, operator).await?;
@@ -145,7 +148,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
                 output::note(&format!("warning: a passkey of --person-key is not added: {}", failure.text));
             }
         };
-        let background = async { futures::future::join(trials, adding).await.0 };
+        let background = async { futures::future::join3(trials, adding, level::raise_later(operator, hold)).await.0 };
         let watching = watch(&mut processes.started);
         // `trials` never returns, so the result is always that of `watching`.
         (all_ended, _) = futures::future::select(pin!(watching), pin!(background)).await.factor_first();

@@ -241,7 +241,7 @@ pub(crate) fn create_once(out: &Destination, bytes: &[u8]) -> Result<(), Failure
 
 /// Warns of each node and verifier whose running build the boot policy would refuse.
 async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
-    let upgrade = Box::pin(client.check_upgrade()).await?;
+    let upgrade = Box::pin(client.check_upgrade(None)).await?;
     for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
         let answering = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
         for it in answering.filter(|it| !listed.contains(&it.build_id)) {

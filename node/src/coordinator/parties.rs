@@ -424,16 +424,9 @@ impl PartyClients {
     /// Tells all verifiers of a landing that may soon be frozen. Does not wait for them.
     pub(super) fn prefetch(&self, hint: &v1::PrefetchRequest) {
         for mut client in self.voters().filter_map(|it| self.client(&it)) {
-            let mut hint = hint.clone();
-            let call = async move {
-                let answer = client.prefetch(hint.clone()).await;
-                // A verifier of release 1.0.0 refuses the unknown field `pack`, so repeat the hint without it.
-                if answer.is_err_and(|it| it.code() == tonic::Code::InvalidArgument) && hint.pack.take().is_some() {
-                    let _ = client.prefetch(hint).await;
-                }
-            };
-            // Failures are ignored. A verifier that is down, or too old for this call, fetches during the ballot.
-            world::spawn(async move { world::timeout(READ_DEADLINE, call).await.is_ok() });
+            let hint = hint.clone();
+            // Failures are ignored, because a verifier without the hint fetches during the ballot.
+            world::spawn(async move { world::timeout(READ_DEADLINE, client.prefetch(hint)).await.is_ok() });
         }
     }
 

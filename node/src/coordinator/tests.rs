@@ -43,6 +43,17 @@ fn a_frozen_quorum_intent_needs_a_ballot_until_it_expires() {
 }
 
 #[test]
+fn a_held_organism_decides_a_landing_only_after_the_raise_and_commits_a_decided_one() {
+    let mut world = World::at_level(limits::WORK_LEVEL - 1);
+    let undecided = freeze_landing(&mut world);
+    let decided = world.freeze_landing("refs/heads/other", NO_COMMIT, 1);
+    world.prepare(decided);
+    assert_eq!(due_steps(&world), BTreeMap::from([(decided, Due::Commit)]));
+    world.raise_level(limits::LATEST_LEVEL);
+    assert_eq!(due_steps(&world).get(&undecided), Some(&Due::Ballot));
+}
+
+#[test]
 fn a_withdrawn_or_expired_intent_stops_its_ballot() {
     let mut world = World::new();
     let digest = freeze_landing(&mut world);

@@ -20,8 +20,8 @@ use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
 use tonic::Status;
 
 use super::{NodeContext, digest};
-use crate::answer;
 use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
+use crate::{answer, held_work};
 
 /// Most results of one commit that are read.
 const RESULTS_MAX: usize = 128;
@@ -200,6 +200,9 @@ fn work_now<E: Engine>(
             _ => return None,
         };
         open.extend(evidence_jobs(authority, subject));
+        if held_work::is_held(authority) {
+            open.retain(|it| it.goes_on_while_held(&request.running));
+        }
         Some(dispatch.answer(name, instance, request, &open, now))
     });
     answer.ok_or_else(|| NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)))

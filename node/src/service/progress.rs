@@ -23,8 +23,8 @@ use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
 use tonic::Status;
 
 use super::{NodeContext, digest, earlier, read};
-use crate::answer;
 use crate::coordinator::{counted_vote, long_ballot_ms, unopened_vote};
+use crate::{answer, held_work};
 
 /// How long the leader waits for missing findings. Clients that follow a decision wait one second
 /// for the whole answer.
@@ -63,9 +63,19 @@ pub(super) async fn progress<E: Engine>(
     };
     progress.stage = stage.to_owned();
     progress.ballot_ms = context.parties.get().map_or(0, |it| long_ballot_ms(it));
+    progress.notes.extend(hold_note(context, &intent));
     progress.notes.extend(support_note(context, &intent));
     progress.notes.extend(earlier::notes(context, &intent)?);
     Ok(progress)
+}
+
+/// A note for an undecided intent that waits because the organism is held.
+fn hold_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
+    let waits = context.raft.read(|state| {
+        let live = state.authority.intents.get(intent);
+        live.is_some_and(|it| held_work::delays_decision(&state.authority, it))
+    });
+    waits.then(|| "waiting until the feature level is raised: redlatch upgrade check".to_owned())
 }
 
 /// A note that says how many approvals an undecided intent still needs, or how many gate receipts it has. `None` if a

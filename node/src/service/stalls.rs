@@ -18,6 +18,7 @@ use redlatch_types::limits::EVALUATION_MS_MAX;
 
 use super::NodeContext;
 use crate::dispatch::{Dispatch, try_id};
+use crate::held_work;
 
 /// How long a service may take for a step.
 const STEP_TIME_MAX: Duration = Duration::from_secs(60);
@@ -145,7 +146,11 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
     let running_gates = context.carriers.names_within(SILENCE_MAX);
     context.raft.read(|state| {
         let authority = &state.authority;
-        let plan = authority.queue_plan(|_| true);
+        let mut plan = authority.queue_plan(|_| true);
+        if held_work::is_held(authority) {
+            // Only the move of a committed landing is due. The other steps wait for the raise.
+            plan.retain(|(_, step)| matches!(step, Step::Move(_)));
+        }
         let steps = plan.iter().map(|(entry, step)| (entry.id, step.clone())).collect();
         let (ages, watched_for) = context.step_timers.update(term, steps, Monotonic::now());
         let mut stalled = BTreeMap::new();

@@ -21,9 +21,9 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::{NodeContext, read};
-use crate::answer;
 use crate::ingress::{may_send, queue_class};
 use crate::precedence::Precedence;
+use crate::{answer, held_work};
 
 /// How long a command may wait for its outcome. After that the answer is indeterminate.
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
@@ -48,6 +48,9 @@ pub(super) async fn submit<E: Engine>(
         Ok(admitted) => admitted,
         Err(refusal) => return Ok(refused_before_proposal(refusal)),
     };
+    if is_held_back(context, &admitted).await? {
+        return Ok(refused_before_proposal(Refusal::FeatureLevel));
+    }
     let is_red = matches!(admitted, Command::LatchRed(_));
     if let Command::LatchRed(segment) = &admitted {
         failpoint::reach("node.red");
@@ -104,6 +107,17 @@ fn check_allowed<E: Engine>(context: &NodeContext<E>, role: Role, kind: CommandK
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the command is daily work of a held organism.
+async fn is_held_back<E: Engine>(context: &NodeContext<E>, command: &Command) -> Result<bool, Status> {
+    let refuses = || context.raft.read(|state| held_work::refuses(&state.authority, command));
+    if !refuses() {
+        return Ok(false);
+    }
+    // This node may not have applied the raise yet.
+    read::read_point(context).await?;
+    Ok(refuses())
 }
 
 /// Checks the form and signatures of a command. A client's command first waits for a permit from `client_checks`, which

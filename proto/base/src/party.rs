@@ -19,11 +19,11 @@ pub struct PartyInfo {
     pub runs_as: ReportedPins,
     /// How the caller's build or policy differs from what the roster pins. Empty if there is no difference.
     pub objection: String,
-    /// Its certificate. Older builds do not send it.
+    /// The validity of its certificate.
     pub certificate: Option<Validity>,
     /// The highest feature level of its build. 0 for builds below level 9.
     pub supported_level: u64,
-    /// What the sentinel says about its ability to work. Empty for the actuator, and for older builds.
+    /// What the sentinel says about its ability to work. Empty for the actuator.
     pub report: v1::PartyReport,
 }
 

@@ -89,6 +89,9 @@ pub const TEAM_LEVEL: u64 = 11;
 pub const REPLACEMENT_LEVEL: u64 = 11;
 /// From this feature level on, an organism can be founded on one server.
 pub const ONE_SERVER_LEVEL: u64 = 11;
+/// The lowest feature level at which an organism does daily work. Below it, the nodes hold that work until the level is
+/// raised. This is not a rule of the journal.
+pub const WORK_LEVEL: u64 = 11;
 /// The highest feature level whose records this build can read.
 pub const LATEST_LEVEL: u64 = TEAM_LEVEL;
 /// Lifetime of an admission.

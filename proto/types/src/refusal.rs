@@ -176,8 +176,8 @@ refusals! {
         "The change is committed, but its activation time has not come."
         "Activate it once state time has reached it.";
     44 FeatureLevel "feature_level"
-        "Not every node of the organism runs a build that supports this."
-        "Update all nodes, then raise the feature level.";
+        "The organism's feature level is too low for this."
+        "`redlatch upgrade check` names each step that raises the level.";
     45 ApproverExcluded "approver_excluded"
         "The person may not decide this: they proposed it, it concerns them, or their key does not cover it."
         "Have another person approve.";

@@ -17,9 +17,9 @@ use redlatch_types::records::{
     AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1, ChangeConfirmationV1,
     CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1, FeatureSupportV1, GateReceiptV1,
     GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1,
-    MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, QueueActV1, ReadbackV1, RejoinV1, RootActV1, RosterV1,
-    RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1,
-    TestPulseV1, Text, VoteV1, WithdrawalV1,
+    MissionDecision, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, QueueActV1, ReadbackV1, RejoinV1,
+    RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1,
+    SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -278,6 +278,11 @@ pub struct SignedMissionAnswer {
 impl SignedMissionAnswer {
     fn check(record: MissionAnswerV1) -> Result<SignedMissionAnswer, Refusal> {
         Ok(SignedMissionAnswer { assertion: SignedApproval::check(record.assertion.clone())?, record })
+    }
+
+    /// What the person answers.
+    pub fn decision(&self) -> &MissionDecision {
+        &self.record.decision
     }
 }
 

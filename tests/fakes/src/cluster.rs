@@ -69,7 +69,7 @@ pub struct Shared {
     pub world: World,
     /// Without a view, every status says that the scope is free.
     pub view: Option<View>,
-    /// Lists the work of a gate. Without it, the nodes answer like those of an earlier build.
+    /// Lists the work of a gate. Without it, the nodes list no work.
     pub gate_work: Option<fn(&Authority, &Name, &v1::GateWorkRequest) -> v1::GateWorkResponse>,
     /// Runs before a node applies a command, with the node's number and the caller's role.
     pub before_command: fn(&mut Shared, u64, Role, &[u8]),

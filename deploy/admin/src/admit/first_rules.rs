@@ -5,7 +5,6 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
-use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
@@ -48,10 +47,7 @@ impl FirstRules {
         if self.is_empty() {
             return Ok(None);
         }
-        if rules.feature_level < SCOPE_LEVEL {
-            let text = format!("--protect, --check and --approve-changes need feature level {SCOPE_LEVEL}");
-            return Err(Failure::usage(text).hint("run redlatch raise-level first"));
-        }
+        rules.check_not_held()?;
         let mut next = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
         next.protections.extend(self.protection(name)?);
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
@@ -102,10 +98,9 @@ impl FirstRules {
             runners,
             ..Check::default()
         };
-        let protection = if rules.feature_level >= TEAM_LEVEL { TestProtection::Report } else { TestProtection::Paths };
         check
-            .with_options(CheckOptions::new(protection, None))
-            .with_defaults(rules.feature_level)
+            .with_options(CheckOptions::new(TestProtection::Report, None))
+            .with_defaults()
             .record()
             .map(Some)
             .map_err(Failure::usage)

@@ -103,7 +103,7 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
         })?;
         // `no_test_paths` keeps a check without test paths from getting the default paths.
         let check = project.changed(Check { no_test_paths: true, ..Check::of(&old) });
-        if check.clone().with_defaults(rules.feature_level).record().ok() != Some(old) {
+        if check.clone().with_defaults().record().ok() != Some(old) {
             changes.push(("the check", Change::Check(check)));
         }
     }

@@ -6,7 +6,6 @@ use std::path::Path;
 use redlatch_client::Failure;
 use redlatch_client::propose::{Change, ForgeRules};
 use redlatch_terminal::{Common, output};
-use redlatch_types::limits::QUEUE_LEVEL;
 
 use super::grow;
 use super::process::run_tool;
@@ -14,19 +13,15 @@ use super::process::run_tool;
 /// The subject in whose name these accounts ask.
 const GUEST: &str = "guest";
 
-/// Admits the guest, and maps all accounts of the forge to it. Does nothing without a relay, during a stop, below the
-/// feature level of the queue, or if the guest or any forge rules already exist.
+/// Admits the guest, and maps all accounts of the forge to it. Does nothing without a relay, during a stop, in a held
+/// organism, or if the guest or any forge rules already exist.
 pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
     let repository = grow::repository(&client);
     let is_unconfigured =
         rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
-    if is_unconfigured
-        && rules.relayed.contains(repository)
-        && rules.grounds.is_empty()
-        && rules.feature_level >= QUEUE_LEVEL
-    {
+    if is_unconfigured && rules.relayed.contains(repository) && rules.grounds.is_empty() && !rules.is_held() {
         run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
         let others =
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };

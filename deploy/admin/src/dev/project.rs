@@ -15,7 +15,7 @@ use redlatch_client::Failure;
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
 use redlatch_terminal::output;
-use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
+use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
@@ -141,7 +141,7 @@ impl Project {
                 survey.commands.passed_over.join(", ")
             ));
         }
-        let check = requested.clone().with_defaults(SCOPE_LEVEL);
+        let check = requested.clone().with_defaults();
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;

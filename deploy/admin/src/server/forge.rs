@@ -13,7 +13,6 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
 use redlatch_client::{Failure, Reporter};
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{CheckOptions, ForgeRulesV1, TestProtection};
 use tempfile::{NamedTempFile, TempDir};
 use zeroize::Zeroizing;
@@ -121,7 +120,7 @@ pub(super) fn first_check(settings: &ServerSettings, clone: &Path) -> Result<(Ch
 
 /// The repository's first rules. They go into the genesis, so persons need not approve them after the founding.
 pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) -> Result<RepositoryRules, Failure> {
-    let check = check.with_options(CheckOptions::new(TestProtection::Report, None)).with_defaults(TEAM_LEVEL);
+    let check = check.with_options(CheckOptions::new(TestProtection::Report, None)).with_defaults();
     let protection = Protection { repository: settings.realm(), refs, submodules: false };
     Ok(RepositoryRules {
         check: check.record().map_err(Failure::usage)?,

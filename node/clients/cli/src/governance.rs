@@ -64,11 +64,7 @@ impl ReleaseOptions {
 
 pub(crate) async fn upgrade(UpgradeCommand::Check { release, packages }: UpgradeCommand, common: &Common) -> Done {
     let release = release.read(packages.as_deref(), common)?;
-    let client = common.client("operator")?;
-    let upgrade = match release {
-        Some(release) => client.check_upgrade_to(release).await?,
-        None => client.check_upgrade().await?,
-    };
+    let upgrade = common.client("operator")?.check_upgrade(release).await?;
     common.print(&upgrade, upgrade_text)?;
     Ok(u8::from(!upgrade.obstacles.is_empty()))
 }
@@ -120,6 +116,9 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
     lines.extend(upgrade.obstacles.iter().map(|it| ("in the way", it.clone())));
     lines.extend(upgrade.suggestions.iter().map(|it| ("suggested", it.clone())));
     lines.push(("next", upgrade.next.clone()));
+    if !upgrade.obstacles.is_empty() && upgrade.feature_level.0 < upgrade.supported_level.0 {
+        lines.push(("at the end", "redlatch raise-level".to_owned()));
+    }
     let table = output::table(&["PARTY", "BUILD", "LEVEL"], &rows.collect::<Vec<_>>());
     format!("{table}\n{}", output::lines(&lines))
 }

@@ -113,8 +113,7 @@ fn list_text(answer: &LiveIntents) -> String {
     }
     let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
     let headings = ["INTENT", "STAGE", "DECIDED BY", "APPROVALS", "UNTIL", "PROPOSER", "RESOURCE", "WHAT", "WAITS FOR"];
-    let cut_note = if answer.is_cut { "older intents may be missing: upgrade the nodes\n" } else { "" };
-    output::table(&headings, &rows) + cut_note
+    output::table(&headings, &rows)
 }
 
 fn row(intent: &LiveIntent) -> Vec<String> {
@@ -135,7 +134,7 @@ fn row(intent: &LiveIntent) -> Vec<String> {
         intent.proposer.clone(),
         intent.resource.clone(),
         shorten(change, CHANGE_CHARS_MAX),
-        intent.awaited.as_ref().filter(|_| intent.waits_for_persons()).map(|it| it.join(" ")).unwrap_or_default(),
+        if intent.waits_for_persons() { intent.awaited.join(" ") } else { String::new() },
     ]
 }
 
@@ -156,7 +155,7 @@ mod tests {
             approvers: vec!["approver".to_owned()],
             required: 2,
             decliners: Vec::new(),
-            awaited: Some(vec!["deputy".to_owned()]),
+            awaited: vec!["deputy".to_owned()],
             expires_at: output::time(0),
         }
     }
@@ -164,8 +163,7 @@ mod tests {
     #[test]
     fn shows_the_approvals_and_escapes_texts() {
         let intents = vec![intent("frozen")];
-        let shown = list_text(&LiveIntents { intents, is_cut: true });
-        assert!(shown.contains("may be missing"), "{shown}");
+        let shown = list_text(&LiveIntents { intents, is_cut: false });
         let words = ["undecided", "1 of 2", "deputy", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
         assert_eq!(row(&intent("frozen"))[0], "1a".repeat(6));

@@ -14,7 +14,7 @@ use redlatch_client::status::Overview;
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::output::{self, Format, Reader};
 use redlatch_terminal::{Common, Done};
-use redlatch_types::limits::{HOUR_MS, PROOF_LEVEL};
+use redlatch_types::limits::HOUR_MS;
 
 const EXIT_GREEN: u8 = 0;
 const EXIT_ERROR: u8 = 1;
@@ -244,8 +244,7 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
 fn stop_path_words(report: &Status) -> String {
     let age = report.stop_path_age_ms.map(|age| age.0 / 1_000);
     match (age, report.stop_path_proven) {
-        (None, true) => format!("not tested: this needs feature level {PROOF_LEVEL}"),
-        (None, false) => "never tested successfully: no positive decisions until then".to_owned(),
+        (None, _) => "never tested successfully: no positive decisions until then".to_owned(),
         (Some(age), true) => format!("tested successfully {age} s ago"),
         (Some(age), false) => {
             format!("last successful test {age} s ago: no positive decisions until the next one")

@@ -14,7 +14,7 @@ use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
     ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
@@ -219,22 +219,38 @@ impl InForce {
         self.constitution.evidence_optional.as_deref()
     }
 
+    /// Whether the organism is *held*: its feature level is too low for daily work, so it can only be stopped, governed
+    /// and upgraded.
+    pub fn is_held(&self) -> bool {
+        self.feature_level < WORK_LEVEL
+    }
+
+    /// Checks that the organism does daily work. Code that runs after this check needs no other test of the level.
+    ///
+    /// # Errors
+    /// [`Failure`] with [`Refusal::FeatureLevel`] if the organism is held.
+    pub fn check_not_held(&self) -> Result<(), Failure> {
+        self.check_level(WORK_LEVEL, "daily work")
+    }
+
     /// Checks that the organism has reached the feature level `ADMISSION_LEVEL`. `feature` says in the error message
     /// what needs that level.
     ///
     /// # Errors
     /// [`Failure`] below the feature level of admissions.
     pub fn check_admission_level(&self, feature: &str) -> Result<(), Failure> {
-        if self.feature_level >= ADMISSION_LEVEL {
+        self.check_level(ADMISSION_LEVEL, feature)
+    }
+
+    fn check_level(&self, needed: u64, feature: &str) -> Result<(), Failure> {
+        let level = self.feature_level;
+        if level >= needed {
             return Ok(());
         }
-        let code = Refusal::FeatureLevel;
-        let level = self.feature_level;
-        let text = format!(
-            "refused: {}: {feature} needs feature level {ADMISSION_LEVEL}, and the organism has {level}",
-            code.code()
-        );
-        Err(Failure::of_refusal(code, text).hint("redlatch upgrade check shows the next step"))
+        let refusal = Refusal::FeatureLevel;
+        let code = refusal.code();
+        let text = format!("refused: {code}: {feature} needs feature level {needed}, and the organism has {level}");
+        Err(Failure::of_refusal(refusal, text).hint(refusal.hint()))
     }
 
     /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
@@ -406,6 +422,16 @@ mod tests {
         assert!(rules.grant(&agent, &main, end).is_none());
         rules.grants[0].1 = rules.grants[0].0.budget;
         assert!(rules.grant(&agent, &main, 0).is_none(), "used up");
+    }
+
+    #[test]
+    fn a_held_organism_refuses_daily_work_and_names_the_command_that_helps() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        assert_eq!(rules.check_not_held(), Ok(()));
+        rules.feature_level = WORK_LEVEL - 1;
+        let failure = rules.check_not_held().expect_err("held");
+        assert_eq!((failure.code, failure.refusal), (ExitCode::Refused, Some(Refusal::FeatureLevel)));
+        assert!(failure.to_string().contains("redlatch upgrade check"), "{failure}");
     }
 
     #[test]

@@ -96,8 +96,7 @@ pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope)
             }
         }
         _ if failure.code == ExitCode::Unavailable => Err(failure),
-        // Push each ref by itself, because a gate of an earlier build accepts only one ref in a push. Separate pushes
-        // also reveal which ref is refused.
+        // Push each ref by itself, which reveals the ref that is refused.
         _ => refs.chunks(1).try_for_each(|it| store(git, remote, it, (signer, scope))),
     }
 }

@@ -31,7 +31,6 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
 use redlatch_types::event::{Event, Ground, GroundCause};
-use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrantV1};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::{self, Receiver, Sender};
@@ -162,11 +161,6 @@ impl LiveView {
         self.person.as_deref() == Some(found.map_or(subject, |it| it.person().as_str()))
     }
 
-    /// Whether the feature level is known to be too low for the landing queue.
-    pub(crate) fn lacks_queue(&self) -> bool {
-        self.rules.as_ref().is_some_and(|it| it.feature_level < QUEUE_LEVEL)
-    }
-
     /// How many intents and missions wait for the console's person.
     pub(crate) fn questions(&self) -> usize {
         let missions = self.missions.iter().flatten().filter(|it| it.asks(self.person.as_ref()));
@@ -182,8 +176,7 @@ impl LiveView {
             && !self.is_mine(&intent.proposer)
             && !intent.approvers.contains(person)
             && !intent.decliners.contains(person)
-            // A node of an older version does not list the awaited persons. Then every person may answer.
-            && intent.awaited.as_ref().is_none_or(|it| it.persons.contains(person))
+            && awaited(intent).contains(person)
     }
 }
 
@@ -192,7 +185,7 @@ pub(crate) fn waits_for_people(intent: &v1::LiveIntent) -> bool {
     intent.stage == "frozen" && intent.variant == AuthorityVariant::Human.word() && !is_approved_landing(intent)
 }
 
-/// The persons whose approval would still help. Empty if the node's version is too old to list them.
+/// The persons whose approval would still help.
 pub(crate) fn awaited(intent: &v1::LiveIntent) -> &[String] {
     intent.awaited.as_ref().map(|it| it.persons.as_slice()).unwrap_or_default()
 }
@@ -256,10 +249,10 @@ async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView)
     if let Some(reader) = reader {
         reader.read(view).await?;
         reader.client.restart_deadline();
-        let queue = async { if view.lacks_queue() { None } else { reader.client.queue().await.ok() } };
+        let queue = reader.client.queue();
         let (blocks, queue) = futures::join!(block::list(&reader.client, &reader.rules.constitution), queue);
         view.blocks = blocks.ok();
-        view.queue = queue.map(Arc::new);
+        view.queue = queue.ok().map(Arc::new);
     }
     Ok(())
 }
@@ -424,6 +417,7 @@ pub(super) mod tests {
             resource: "demo refs/heads/main".to_owned(),
             proposer: "agent".to_owned(),
             required: 2,
+            awaited: Some(v1::Awaited { persons: vec!["alice".to_owned()] }),
             ..v1::LiveIntent::default()
         }
     }

@@ -50,7 +50,6 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Mark
     let view = context.live();
     let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
     let navigation = NAVIGATION.into_iter().filter(|(_, path)| has_blocks || *path != "/blocks");
-    let navigation = navigation.filter(|(_, path)| !view.lacks_queue() || *path != "/queue");
     let frame = html! {
         header {
             div.top {

@@ -315,14 +315,13 @@ pub async fn settle(
 /// leaves every other claim to a person.
 ///
 /// # Errors
-/// [`GateError`] if a ref cannot be read or a report fails.
+/// [`GateError`] if no node lists the open landings, a ref cannot be read, or a report fails.
 pub async fn settle_unstored(
     gate: &Gate,
     repository: &impl Repository,
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
-    // Treat an error as an empty list, because nodes of an earlier build do not list the open landings.
-    let work = gate.work(None, Vec::new()).await.unwrap_or_default();
+    let work = gate.work(None, Vec::new()).await?;
     let stored = state.claims()?;
     let unstored = work.landings.iter().filter(|landing| {
         let is_its_claim = |it: &OpenClaim| it.intent.0.0[..] == landing.intent_digest;

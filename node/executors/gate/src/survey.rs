@@ -25,8 +25,6 @@ use crate::voters::answers;
 
 /// The most refs that one request to a node may list, and the most heads in one page of its answer.
 const PAGE_LENGTH: usize = 4_096;
-/// What the gate reports if it cannot read all heads.
-const HEADS_CUT: &str = "a node lists only a part of the heads, so other refs can move unnoticed: upgrade the nodes";
 
 /// The object id of each ref of a repository.
 pub type Refs = BTreeMap<String, Vec<u8>>;
@@ -43,21 +41,15 @@ pub struct Survey {
     pub protection: ProtectionV1,
     /// The protected refs that are not at their head in the journal, by name.
     pub moved: Vec<LandPayload>,
-    /// Whether heads may be missing from the comparison.
-    is_cut: bool,
     /// The gate's previous report, if the journal has one.
     last: Option<GateReportV1>,
 }
 
 impl Survey {
-    /// Adds the moved refs to a report, and a warning if heads may be missing. A report has room for only
-    /// `MOVED_REFS_MAX` refs. The nodes tell people if a report is full.
+    /// Adds the moved refs to a report. A report has room for only `MOVED_REFS_MAX` refs. The nodes tell people if a
+    /// report is full.
     fn fill(&self, report: &mut GateReportV1) {
         report.moved = self.moved.iter().take(MOVED_REFS_MAX).cloned().collect();
-        if self.is_cut {
-            let both = format!("{HEADS_CUT}; {}", report.unknown);
-            report.unknown = Text::lossy(both.trim_end_matches("; "));
-        }
     }
 }
 
@@ -80,8 +72,7 @@ impl Gate {
         Ok(self.roster_view.nodes.gate_work(request, self.bounds().deadline).await?)
     }
 
-    /// Reads all pages of heads, and returns the last page too. If the last page is full, heads may be missing: a node
-    /// of an earlier build lists only the first page.
+    /// Reads all pages of heads, and returns the last page too.
     async fn heads(&self) -> Result<(Heads, v1::GateWorkResponse), GateError> {
         let mut heads = Heads::new();
         let mut page = v1::GateWorkResponse::default();
@@ -119,14 +110,13 @@ impl Gate {
     /// [`GateError`] if the nodes or the repository do not answer, and below feature level 9.
     pub async fn survey(&self, list: impl FnOnce() -> Result<Refs, GateError>) -> Result<Survey, GateError> {
         // Read the heads before and after the refs, so that a landing in between does not look like a forbidden move.
-        let (before, earlier_page) = self.heads().await?;
+        let (before, _) = self.heads().await?;
         let refs = list()?;
         let (after, page) = self.heads().await?;
         let protection = ProtectionV1::from_canonical(&page.protection);
         let protection = protection.map_err(|_| Refusal::FeatureLevel)?;
         Ok(Survey {
             moved: moved(&protection, &before, &refs, &after),
-            is_cut: page.heads.len().max(earlier_page.heads.len()) >= PAGE_LENGTH,
             last: GateReportV1::from_canonical(&page.report).ok(),
             refs,
             protection,
@@ -249,10 +239,9 @@ mod tests {
         let by_name = |all: &[v1::RefHead]| Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())));
         let found = moved(&protection, &by_name(&before), &refs, &by_name(&after));
         let mut report = GateReportV1::first(protection.repository.clone());
-        let cut =
-            Survey { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], is_cut: true, last: None };
+        let cut = Survey { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], last: None };
         cut.fill(&mut report);
-        assert_eq!((report.moved.len(), report.unknown.as_str()), (MOVED_REFS_MAX, HEADS_CUT));
+        assert_eq!(report.moved.len(), MOVED_REFS_MAX);
         let found: Vec<_> = found.iter().map(|it| (it.resource.reference.as_str(), &it.new.0[..])).collect();
         assert_eq!(found, [("refs/heads/p-deleted", &[][..]), ("refs/heads/p-moved", &[2])]);
     }

@@ -24,10 +24,10 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX};
-use redlatch_gate::{GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
+use redlatch_gate::{Gate, GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
 use redlatch_terminal::output::note;
-use redlatch_types::IntentDigest;
 use redlatch_types::records::{ClientIdentityV1, TAGS};
+use redlatch_types::{IntentDigest, Refusal};
 
 use super::closed::Verdict;
 use super::landing::{check_and_claim, settle};
@@ -285,14 +285,22 @@ pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<Pe
     let state = configured.state(gate.bounds().deadline).await?;
     let mut pending = reconcile(gate, &repository, &state).await?;
     pending.claims += settle_unstored(gate, &repository, &state).await?;
-    // Ignore a failed survey, because nodes of an earlier build or feature level do not support surveys.
-    if let Ok(survey) = gate.survey(|| repository.refs()).await {
-        let _ = gate.report_survey(&survey, |_| {}).await;
-        if let Some(drift) = drift_text(&survey.moved) {
-            note(&format!("redlatch: {drift}"));
-        }
+    match report_drift(gate, &repository).await {
+        // A held organism may have a feature level without surveys.
+        Ok(()) | Err(GateError::Refused(Refused::Journal(Refusal::FeatureLevel))) => {}
+        // The claims are settled, so the command has done its work.
+        Err(error) => note(&format!("redlatch: cannot report which refs have moved: {error}")),
     }
     Ok(pending)
+}
+
+/// Compares the refs with the journal, and tells the user and the journal which refs have moved without the gate.
+async fn report_drift(gate: &Gate, repository: &Repository) -> Result<(), GateError> {
+    let survey = gate.survey(|| repository.refs()).await?;
+    if let Some(drift) = drift_text(&survey.moved) {
+        note(&format!("redlatch: {drift}"));
+    }
+    gate.report_survey(&survey, |_| {}).await
 }
 
 fn read_stdin() -> Result<Vec<u8>, GateError> {

@@ -34,8 +34,6 @@ const REFERENCE: &str = "refs/heads/redlatch..probe";
 const GIT_NAME_REFUSAL: &str = "funny refname";
 /// The gate's answer to a probe.
 const PROBE_ANSWER: &str = "refused gate_probe";
-/// The answer of an older gate, which does not know probes.
-const OLDER_GATE_ANSWER: &str = "refused intent_missing";
 
 /// The pushed file: `redlatch probe` and a line feed.
 const BLOB: &[u8; 15] = b"redlatch probe\n";
@@ -154,10 +152,6 @@ fn judge(report: &str, stderr: &str) -> Verdict {
     match gate_error {
         _ if closed::is_refusal(report) => Verdict::Closed,
         Some(gate_error) if gate_error.starts_with(PROBE_ANSWER) => Verdict::Guarded,
-        Some(gate_error) if gate_error.starts_with(OLDER_GATE_ANSWER) => {
-            let older = failure("the repository's hooks call an older version of redlatch");
-            Verdict::NoAnswer(older.hint("run redlatch gate install again"))
-        }
         Some(gate_error) => {
             let hint = lines().find_map(|line| line.strip_prefix("hint: "));
             Verdict::NoAnswer(Failure {
@@ -226,11 +220,6 @@ mod tests {
                 "error: failed /etc/gate.toml does not exist\n hint: make it\n",
                 "/etc/gate.toml does not exist",
                 Some("make it"),
-            ),
-            (
-                "error: refused intent_missing: A branch moves\n hint: Use\n",
-                "the repository's hooks call an older version of redlatch",
-                Some("run redlatch gate install again"),
             ),
             (
                 "fatal: detected dubious ownership in repository at '/r'\nTo add\n",

@@ -90,10 +90,10 @@ impl Agent {
         let mission = MissionNumber(duty.mission);
         tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
         self.client.refresh_rosters().await?;
-        // Check that this executable is an approved build, except for two duties. A cleanup is part of a stop, so it
-        // must always work. `execute` makes the check later, because even an unapproved build may report a run as lost.
+        // Check that this service may work, except for two duties. A cleanup is part of a stop, so it must always
+        // work. `execute` makes the check later, because even an unapproved build may report a run as lost.
         if !matches!(kind, DutyKind::Clean | DutyKind::Execute) {
-            self.client.check_service_build().await?;
+            self.client.check_may_work().await?;
         }
         let assignment = &Arc::new(self.client.assignment(mission, id).await?);
         let folder = self.provider.folder();

@@ -45,7 +45,7 @@ pub trait Worker: Send + Sync + 'static {
         None
     }
 
-    /// Whether the leader should show a running job as being in its setup. Must be false below feature level 11.
+    /// Whether the leader should show a running job as being in its setup.
     fn is_in_setup(&self, _job: &Kind) -> bool {
         false
     }

@@ -19,7 +19,6 @@ use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_histo
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::job::Kind;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
 use tokio::sync::{Notify, watch};
@@ -132,12 +131,9 @@ impl ClientWorker {
     /// If the check has a setup, the flag starts as true, so the checkout before the setup counts too.
     fn setup_flag(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<AtomicBool> {
         let flag = Arc::new(AtomicBool::new(proven.job.check.terms.setup_optional.is_some()));
-        // Below this feature level, a node may refuse a request for work that lists jobs in their setup.
-        if proven.feature_level >= TEAM_LEVEL {
-            let mut flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
-            flags.retain(|_, it| it.strong_count() > 0);
-            flags.insert(key, Arc::downgrade(&flag));
-        }
+        let mut flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
+        flags.retain(|_, it| it.strong_count() > 0);
+        flags.insert(key, Arc::downgrade(&flag));
         flag
     }
 
@@ -358,7 +354,7 @@ impl Worker for ClientWorker {
             let _busy = Busy(&self.busy);
             // Refresh the rosters first. With a roster from before a recovery the job would fail, and then be skipped.
             self.client.refresh_rosters().await.map_err(|failure| failure.to_string())?;
-            self.client.check_service_build().await.map_err(|failure| failure.to_string())?;
+            self.client.check_may_work().await.map_err(|failure| failure.to_string())?;
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,

@@ -16,19 +16,17 @@ impl Nodes {
         self.intents_after(Vec::new(), time_left).await
     }
 
-    /// Returns the intents of all pages of [`Nodes::intents`], and the length of the last page. A node of an earlier
-    /// build sends only one page. So a full last page tells the caller that the list may be incomplete.
-    pub async fn all_intents(&self, time_left: Duration) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
+    /// Returns the intents of all pages of [`Nodes::intents`].
+    pub async fn all_intents(&self, time_left: Duration) -> Result<Vec<v1::LiveIntent>, CallError> {
         let started = Monotonic::now();
         let mut all = Vec::new();
         let mut after = Vec::new();
         loop {
             let left = time_left.saturating_sub(started.elapsed());
             let page = self.intents_after(after, left).await?;
-            let length = page.intents.len();
             all.extend(page.intents);
             if page.next.is_empty() {
-                return Ok((all, length));
+                return Ok(all);
             }
             after = page.next;
         }

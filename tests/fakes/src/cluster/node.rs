@@ -329,7 +329,7 @@ impl Authority for Node {
     async fn gate_work(&self, asked: Request<v1::GateWorkRequest>) -> Answer<v1::GateWorkResponse> {
         let shared = self.cluster.lock();
         let Some(work) = shared.gate_work else {
-            return Err(Status::unimplemented("as a node of an earlier build"));
+            return Ok(Response::new(Default::default()));
         };
         let (authority, asked) = (&shared.world.state.authority, asked.get_ref());
         let repository = asked.repository.parse().expect("a name");

@@ -27,6 +27,27 @@
   ansible.builtin.fail:
     msg: The organism is stopped, and no server has changed. See redlatch red show. Let persons end the stop, or upgrade by hand.
 
+- name: Prepare for the hold
+  when: redlatch_step_if_held in redlatch_pins.answer.problems | map(attribute='next')
+  block:
+    - name: Ask what would prevent the raise
+      register: redlatch_raise
+      redlatch.organism.tool:
+        words: ["{{ redlatch_client }}", upgrade, check]
+        reads: true
+
+    - name: Check that the level can be raised
+      when: redlatch_raise.answer.raise_obstacles != []
+      ansible.builtin.fail:
+        msg: >-
+          The new nodes would hold all daily work until the feature level is raised, and the raise would be refused:
+          {{ redlatch_raise.answer.raise_obstacles | join('; ') }}. No server has changed.
+          Follow redlatch upgrade check, and repeat this command.
+
+    - name: Warn of the hold
+      ansible.builtin.debug:
+        msg: "WARNING: the new nodes hold all daily work until you run redlatch raise-level after this play."
+
 - name: Find the lists that only the root can change
   ansible.builtin.set_fact:
     redlatch_builds: "{{ redlatch_digests.stdout | from_yaml }}"

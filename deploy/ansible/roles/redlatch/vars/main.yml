@@ -20,6 +20,8 @@ redlatch_public: "{{ inventory_dir }}/public"
 redlatch_plan: "{{ redlatch_public }}/founding.toml"
 redlatch_bundle: public/{{ redlatch_organism }}.bundle
 redlatch_client: {config: "{{ hostvars[redlatch_operator].ansible_facts.redlatch_found.folder }}/client.toml"}
+# The next step of the problem with which `redlatch status` says that the feature level is too low for daily work.
+redlatch_step_if_held: Run redlatch upgrade check
 redlatch_package_folder: "{{ [inventory_dir, redlatch_packages] | path_join }}"
 redlatch_tool_packages: "{{ q('fileglob', redlatch_package_folder ~ '/redlatch_*.deb') }}"
 # The end of each package's file name, after the package's name.

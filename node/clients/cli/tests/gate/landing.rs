@@ -323,15 +323,6 @@ async fn the_next_landing_succeeds_after_a_push_was_killed() {
     assert_eq!(bench.effect(next), "Done");
 }
 
-/// The gate holds the lock of its state meanwhile, so every push would wait too.
-#[tokio::test(flavor = "multi_thread")]
-async fn reconcile_does_not_wait_for_a_call_that_the_build_of_the_nodes_lacks() {
-    let bench = Bench::new().await;
-    assert!(bench.cluster.lock().gate_work.is_none());
-    bench.configure(|text| text.replace("deadline_ms = 5000", "deadline_ms = 3600000"));
-    assert!(bench.reconcile().ok().contains("\"open\":0"));
-}
-
 /// The work of a gate if the journal has two pages of heads, none of which the repository has.
 fn many_heads(authority: &Authority, name: &Name, asked: &v1::GateWorkRequest) -> v1::GateWorkResponse {
     let mut authority = authority.clone();
@@ -351,17 +342,12 @@ fn many_heads(authority: &Authority, name: &Name, asked: &v1::GateWorkRequest) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn compares_every_page_of_heads_and_the_only_page_of_an_earlier_build() {
+async fn compares_every_page_of_heads() {
     let bench = Bench::new().await;
-    let others = |pages| format!("and {} more", pages * gates::REFS_MAX - MOVED_REFS_MAX + 1);
+    let others = format!("and {} more", 2 * gates::REFS_MAX - MOVED_REFS_MAX + 1);
     bench.cluster.lock().gate_work = Some(many_heads);
     let shown = bench.reconcile().ok();
-    assert!(shown.contains("b0000, refs/heads/b0001") && shown.contains(&others(2)), "{shown}");
-    bench.cluster.lock().gate_work = Some(|authority, name, asked| v1::GateWorkResponse {
-        next_heads: Vec::new(),
-        ..many_heads(authority, name, asked)
-    });
-    assert!(bench.reconcile().ok().contains(&others(1)));
+    assert!(shown.contains("b0000, refs/heads/b0001") && shown.contains(&others), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

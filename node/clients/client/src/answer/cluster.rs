@@ -327,7 +327,7 @@ pub struct Node {
     pub disk: String,
     /// SHA-256 of its program.
     pub build_id: String,
-    /// What its program prints for `--version`. Empty if the program is release 1.0.0 or earlier.
+    /// What its program prints for `--version`.
     #[serde(default)]
     pub version: String,
     /// Digest of the replicated state.

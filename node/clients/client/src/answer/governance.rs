@@ -97,6 +97,9 @@ pub struct Upgrade {
     pub service_builds: Vec<String>,
     /// What prevents the upgrade.
     pub obstacles: Vec<String>,
+    /// Those of the obstacles that no installation removes, because they need persons: a stop, and too few approvers.
+    #[serde(default)]
+    pub raise_obstacles: Vec<String>,
     /// What to do next.
     pub next: String,
     /// Features that persons have not switched on, or that the level in force lacks.

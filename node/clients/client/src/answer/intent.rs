@@ -32,7 +32,7 @@ pub struct Submitted {
 pub struct LiveIntents {
     /// The intents. The most recently frozen intent comes first.
     pub intents: Vec<LiveIntent>,
-    /// Whether older intents may be missing, because the answering node runs an earlier build.
+    /// Always false: the list is complete.
     #[serde(default)]
     pub is_cut: bool,
 }
@@ -62,8 +62,8 @@ pub struct LiveIntent {
     pub required: u32,
     /// The persons who have declined.
     pub decliners: Vec<String>,
-    /// The persons whose approval would still help. `null` if the node's build is too old to report them.
-    pub awaited: Option<Vec<String>>,
+    /// The persons whose approval would still help.
+    pub awaited: Vec<String>,
     /// When it expires.
     pub expires_at: String,
 }

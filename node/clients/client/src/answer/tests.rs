@@ -226,7 +226,7 @@ structures! {
     Admitted { party, until, file, fingerprint }
     GovernedRepository { repository, url }
     PartyBuild { party, build_id, supported_level, note }
-    Upgrade { feature_level, supported_level, parties, obstacles, next, node_builds, verifier_builds, service_builds, release, suggestions }
+    Upgrade { feature_level, supported_level, parties, obstacles, raise_obstacles, next, node_builds, verifier_builds, service_builds, release, suggestions }
     ReleasedBuilds { origin, version, manifest, built_by, gates_not_run, builds, packages, differing_packages }
     Advice { verifier, failure_domain, verdict, findings }
     Cause { name, outbox_epoch }

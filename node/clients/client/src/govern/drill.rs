@@ -15,7 +15,6 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::DRILL_BRANCH;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActorKind, ClientIdentityV1, RedScope};
 use redlatch_types::{AutonomyEpoch, IntentDigest, MissionNumber, Name, SubjectId};
@@ -99,9 +98,8 @@ impl Client {
 /// that the caller has proposed.
 fn check_start(caller: &ClientIdentityV1, rules: &InForce, own_mission: Option<MissionNumber>) -> Result<(), Failure> {
     let name = &caller.subject_id;
-    let (text, hint) = if rules.feature_level < TEAM_LEVEL {
-        (format!("a drill needs feature level {TEAM_LEVEL}"), "an operator runs redlatch raise-level")
-    } else if caller.actor_kind != ActorKind::Operator {
+    rules.check_not_held()?;
+    let (text, hint) = if caller.actor_kind != ActorKind::Operator {
         (format!("only an operator runs a drill, and {name} is none"), "use the configuration of an operator")
     } else if rules.grants.iter().any(|(it, _)| it.subject_id == *name) {
         (format!("the drill's reset would lower the grant of {name}"), "let an operator without a grant run the drill")
@@ -252,7 +250,6 @@ mod tests {
     #[test]
     fn only_an_operator_without_a_grant_begins_a_drill_and_only_outside_a_stop() {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        rules.feature_level = TEAM_LEVEL;
         let of_kind = |kind| rules.subjects.iter().find(|it| it.actor_kind == kind).expect("enrolled").clone();
         let operator = of_kind(ActorKind::Operator);
         let agent = of_kind(ActorKind::Agent);
@@ -266,7 +263,7 @@ mod tests {
         let cause = GroundCause::Latch(redlatch_types::LatchNumber(1));
         rules.grounds.push(Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause });
         assert!(refusal(&operator, &rules).contains("during a stop"));
-        rules.feature_level = TEAM_LEVEL - 1;
+        rules.feature_level = redlatch_types::limits::WORK_LEVEL - 1;
         assert!(refusal(&operator, &rules).contains("feature level"));
     }
 }

@@ -133,7 +133,9 @@ impl Client {
     ) -> Result<Answered<Proposed>, Failure> {
         let client = &self.for_call().await?;
         let action = async |in_force: &InForce| {
-            // Some changes need a feature that the lower feature levels lack.
+            if change.sets_rules_of_work() {
+                in_force.check_not_held()?;
+            }
             if let Some(feature) = change.later_feature() {
                 in_force.check_admission_level(feature)?;
             }
@@ -253,7 +255,7 @@ pub(crate) async fn waiting_intent(
     (signer, in_force): (&Signer, &InForce),
     payload: &ActionPayload,
 ) -> Result<Option<(IntentDigest, EventId)>, Failure> {
-    let (live, _) = client.ask(async |left| client.nodes.all_intents(left).await).await?;
+    let live = client.ask(async |left| client.nodes.all_intents(left).await).await?;
     let is_similar =
         |it: &&v1::LiveIntent| it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word();
     for listed in live.iter().filter(is_similar) {

@@ -52,7 +52,7 @@ pub struct Observed {
     pub down: BTreeSet<String>,
     /// How many milliseconds ago each service last called a node.
     pub last_calls: BTreeMap<String, u64>,
-    /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
+    /// Whether every node that answers has listed its callers.
     pub knows_all_calls: bool,
     /// What each party has reported about itself, to the caller or to the leader. The leader's own report lists the
     /// faults that it sees in the landing queue.
@@ -300,6 +300,11 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     if end.is_some_and(|end| status.state_time() >= end) {
         let text = "the constitution has expired, so nothing lands";
         problems.push(Problem::unavailable(text, "Let persons amend it"));
+    }
+    if rules.is_held() {
+        let text = format!("the organism is held at feature level {}, so nothing lands", rules.feature_level);
+        // Ansible's role recognizes this problem by its next step.
+        problems.push(Problem::unavailable(text, "Run redlatch upgrade check"));
     }
     problems
 }

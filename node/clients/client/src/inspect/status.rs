@@ -20,7 +20,6 @@ use redlatch_base::world;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
-use redlatch_types::limits::RUN_LEVEL;
 use redlatch_types::records::{CheckV1, RosterNode};
 
 use crate::answer::{Effect, Node, Status};
@@ -87,7 +86,7 @@ async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure>
     report.verifiers = verifiers;
     let rules = add_backup_and_hints(client, &mut report).await;
     report.hints.extend(quarantine_hint(&report.nodes, &answers));
-    if report.feature_level.0 >= RUN_LEVEL && report.has_majority() {
+    if report.has_majority() {
         // The crew consists of the workers and reviewers.
         let crew = client.nodes.crew(client.left().min(NODE_TIMEOUT)).await.unwrap_or_default();
         report.hints.extend(crew.members.iter().filter_map(network_hint));
@@ -95,15 +94,14 @@ async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure>
     Ok(((report, reports_of_leader(&answers)), rules))
 }
 
-/// Returns a hint that names the answering nodes without the setting `quarantine`, if there are any. A node of an
-/// earlier build never has that setting.
+/// Returns a hint that names the answering nodes without the setting `quarantine`, if there are any.
 fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>]) -> Option<String> {
     let lacking = nodes.iter().zip(answers).filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.allows_quarantine));
     let names = Vec::from_iter(lacking.map(|(node, _)| node.name.as_str())).join(", ");
     (!names.is_empty()).then(|| {
         format!(
-            "with damaged data, {names} would exit and keep no evidence. Once a node has the current build, add \
-             quarantine = true to the top of its node.toml, and restart it"
+            "with damaged data, {names} would exit and keep no evidence. Add quarantine = true to the top of \
+             each node's node.toml, and restart it"
         )
     })
 }
@@ -159,9 +157,12 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
     if let Some(in_force) = &in_force {
         report.hints.extend(ends::hints(in_force, report.state_time()));
         if !report.development {
+            report.shared_servers = servers::shared(client.config(), roster);
+        }
+        // The commands of these hints work only after the raise.
+        if !report.development && !in_force.is_held() {
             report.hints.extend(evidence::hints(in_force));
             report.hints.extend(builds::hint(in_force));
-            report.shared_servers = servers::shared(client.config(), roster);
         }
         report.hints.extend(client.config().trial_warnings(in_force));
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);

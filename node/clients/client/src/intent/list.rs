@@ -2,7 +2,6 @@
 //!
 //! The list comes from one node, and is not verified. `redlatch approve` verifies an intent before a person decides.
 
-use redlatch_model::view::INTENTS_MAX;
 use redlatch_proto::v1;
 use redlatch_types::records::{AuthorityVariant, OrganismKind};
 use redlatch_types::time::rfc3339;
@@ -17,11 +16,9 @@ impl Client {
     pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
         let client = &self.for_call().await?;
         let listed = client.ask(async |left| client.nodes.all_intents(left).await);
-        let (intents, last_page_length) = listed.await?;
-        let intents: Vec<_> = intents.into_iter().map(live_intent).collect();
+        let intents: Vec<_> = listed.await?.into_iter().map(live_intent).collect();
         let next = next_step(&intents, client.genesis.kind);
-        // If the last page is full, a node of an earlier build has cut the list.
-        Ok(Answered { answer: LiveIntents { intents, is_cut: last_page_length >= INTENTS_MAX }, next })
+        Ok(Answered { answer: LiveIntents { intents, is_cut: false }, next })
     }
 }
 
@@ -38,7 +35,7 @@ fn live_intent(it: v1::LiveIntent) -> LiveIntent {
         approvers: it.approvers,
         required: it.required,
         decliners: it.decliners,
-        awaited: it.awaited.map(|awaited| awaited.persons),
+        awaited: it.awaited.unwrap_or_default().persons,
         expires_at: rfc3339(it.expires_at_ms),
     }
 }

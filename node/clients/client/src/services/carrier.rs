@@ -28,7 +28,7 @@ use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::limits::{QUEUE_LEVEL, REQUEST_REMARKS_MAX, TEAM_LEVEL};
+use redlatch_types::limits::REQUEST_REMARKS_MAX;
 use redlatch_types::records::{
     AuthorityVariant, BuildResult, BuildV1, LandPayload, LandingMethod, ParentV1, QueueActV1, RequestEnd, Text,
 };
@@ -197,10 +197,6 @@ impl Carrier {
     /// # Errors
     /// [`Failure`] if the nodes do not answer, or if git is too old. The caller tries again.
     pub async fn run(&mut self, client: &Client, gated: &GatedRepository, time: Duration) -> Result<(), Failure> {
-        if client.for_call().await?.in_force().await?.feature_level < QUEUE_LEVEL {
-            world::sleep(OUTAGE_PAUSE).await;
-            return Ok(());
-        }
         if !gated.git.has_version([2, 38])? {
             return Err(Failure::usage("the landing queue needs git 2.38 or later, so agents land by themselves"));
         }
@@ -250,7 +246,9 @@ impl Carrier {
             }
             client.restart_deadline();
             let (signer, rules) = &client.signer().await?;
-            if signer.subject.subject_id == entry.request.executor_subject_id {
+            // In a held organism, only a committed landing goes on. The other steps wait for the raise.
+            let is_due = !rules.is_held() || matches!(step, Step::Move(_));
+            if is_due && signer.subject.subject_id == entry.request.executor_subject_id {
                 Carried { client, signer, rules, gated, lines: &self.lines, packs: &self.packs, entry }
                     .try_step(tries)
                     .await?;
@@ -419,7 +417,6 @@ impl Carried<'_> {
         };
         // A request for a new branch or tag has no `List` step, so check its size here.
         if request.land.old.0.is_empty()
-            && self.rules.feature_level >= TEAM_LEVEL
             && let Some(base) = &base
             && let Some(end) = self.end_if_huge(&Bytes(base.bytes().to_vec()))?
         {
@@ -439,12 +436,10 @@ impl Carried<'_> {
                     self.gated.publish(&id)?;
                     git.rebased_contents(&id, &head, base.as_ref(), parent.as_ref())?
                 };
-                if self.rules.feature_level >= TEAM_LEVEL {
-                    contents = contents.with_lines(self.lines.between(git, &onto, &commit)?.as_ref());
-                    let owner_rules = self.rules.constitution.path_rules(&request.land.resource.repository);
-                    let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
-                    contents = git.list_owned(contents, &owner_rules, below, &commit)?;
-                }
+                contents = contents.with_lines(self.lines.between(git, &onto, &commit)?.as_ref());
+                let owner_rules = self.rules.constitution.path_rules(&request.land.resource.repository);
+                let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
+                contents = git.list_owned(contents, &owner_rules, below, &commit)?;
                 self.send_pack(&commit, base.as_ref(), &request.evidence).await;
                 BuildResult::Commit(commit, contents, change)
             }
@@ -483,7 +478,7 @@ impl Carried<'_> {
         }
         let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
         let mut rebuild = Rebuild::new(&self.gated.git, &requested, onto).with_message(message);
-        if self.rules.feature_level >= TEAM_LEVEL && self.gated.forge.is_some() {
+        if self.gated.forge.is_some() {
             rebuild = rebuild.reapplying_undone();
         }
         let commit = rebuild.commit_after(landed).await?;
@@ -531,7 +526,7 @@ impl Carried<'_> {
             matches!(cause.refusal(), Some(Refusal::Unauthorized | Refusal::Expired | Refusal::BudgetExceeded));
         let pause = OUTAGE_PAUSE * (1 << self.entry.intents_frozen.saturating_sub(1).min(8));
         let threshold = self.rules.constitution.independence_spec.quorum_threshold;
-        let too_large = watch.objections.only_size(threshold).filter(|_| self.rules.feature_level >= TEAM_LEVEL);
+        let too_large = watch.objections.only_size(threshold);
         Ok(match cause.prospect {
             Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
             _ if let Some(limit) = too_large => Some(QueueActV1::TooLarge(self.entry.id, intent, limit)),

@@ -24,7 +24,6 @@ use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Run;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{TEAM_LEVEL, USAGE_LEVEL};
 use redlatch_types::records::{
     CheckTermsV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1,
     ProofMethod, RunActV1, RunChange, Stall,
@@ -184,12 +183,6 @@ impl Assignment {
         self.submit(act, &Request::unrepeatable()).await.map(drop)
     }
 
-    /// Whether the journal's feature level accepts reports of a program's usage, and of attempts that end without a
-    /// verdict.
-    pub fn records_usage(&self) -> bool {
-        self.rules.feature_level >= USAGE_LEVEL
-    }
-
     /// The number of the last proven event that asks a founder what to do after a program has run out of budget or
     /// tokens.
     /// 0 before the first such question.
@@ -202,10 +195,8 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report_token_limit(&self) -> Result<(), Failure> {
-        // The amount 0 means that the token limit was reached, not the budget. Earlier feature levels do not accept 0,
-        // so there the founder's approval also raises the budget by the smallest amount.
-        let needed = if self.rules.feature_level >= TEAM_LEVEL { 0 } else { 1 };
-        self.report(RunActV1::OverBudget(needed)).await
+        // The amount 0 means that the token limit was reached, not the budget.
+        self.report(RunActV1::OverBudget(0)).await
     }
 
     /// Like [`Assignment::report`], but also verifies the receipt. Use it if the service's next action relies on the

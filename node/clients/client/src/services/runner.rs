@@ -29,7 +29,6 @@ use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1,
@@ -74,11 +73,6 @@ pub struct ProvenJob {
     protection: ProtectionV1,
     /// The keys of the check's runners. A test report for the base is accepted if one of these keys has signed it.
     runner_keys: Vec<PublicKey>,
-    /// Whether the receipt lists all weakened tests, and not only the first. The journal and the verifiers support that
-    /// from feature level 11 on.
-    lists_all: bool,
-    /// The feature level of the journal when the job was read.
-    pub feature_level: u64,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
@@ -249,7 +243,7 @@ impl ProvenJob {
             let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
             receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
         }
-        let mut logs = judged.add_to(&mut receipt, self.lists_all);
+        let mut logs = judged.add_to(&mut receipt);
         logs.push(ran.log);
         logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
         Ok((receipt, logs))
@@ -309,14 +303,15 @@ impl ProvenJob {
 }
 
 impl Client {
-    /// Checks that the proven boot policy lets the running build sign results. Work that serves a stop must not call
-    /// this, because a refused build must not prevent a stop.
-    pub async fn check_service_build(&self) -> Result<(), Failure> {
-        if self.for_call().await?.rosters().refuses_service(build_id) {
+    /// Checks that this service may begin a job: the proven boot policy accepts its build, and the organism is not
+    /// held. Work that serves a stop must not call this, because nothing may prevent a stop.
+    pub async fn check_may_work(&self) -> Result<(), Failure> {
+        let client = self.for_call().await?;
+        if client.rosters().refuses_service(build_id) {
             return Err(Failure::new(ExitCode::Refused, "the boot policy refuses the build of this service")
                 .hint("install a listed build, or list this one: redlatch propose builds --service"));
         }
-        Ok(())
+        client.in_force().await?.check_not_held()
     }
 
     /// Records the result of a job in the journal, and retries during an outage. Also succeeds if the journal has a
@@ -354,8 +349,6 @@ impl Client {
             address: address.to_owned(),
             protection: rules.constitution.protection_of(&job.check.repository),
             runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
-            lists_all: rules.feature_level >= TEAM_LEVEL || job.check.has_options(),
-            feature_level: rules.feature_level,
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,

@@ -291,10 +291,11 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
     let reply = match earlier_outcome {
         Some(earlier_outcome) => earlier_outcome.accepted(),
         None => {
+            rules.check_not_held()?;
             let realm = realm_of(client, (&signer, &rules), call).await?;
             let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
-            let asked =
-                on_current_head(client, resource, repeats::marked(&staged, call.run, rules.feature_level)?).await?;
+            let staged = staged.with_repeats(&staged.repeat_rule(), call.run == Run::Again);
+            let asked = on_current_head(client, resource, staged).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
             if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {
                 return Ok(continued(client, call, open)?);

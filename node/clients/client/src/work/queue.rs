@@ -16,7 +16,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{REQUEST_REMARKS_MAX, TEAM_LEVEL};
+use redlatch_types::limits::REQUEST_REMARKS_MAX;
 use redlatch_types::records::{LandingRequestV1, QueueActV1, QueueChange, RequestEnd, RequestEndV1, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
@@ -194,15 +194,11 @@ impl Client {
         Ok(true)
     }
 
-    /// Like [`Client::remove_request`], but the removal does not count as a "no", so the agent may ask again. Below
-    /// feature level 11, no removal counts as a "no", and the two calls are the same.
+    /// Like [`Client::remove_request`], but the removal does not count as a "no", so the agent may ask again.
     ///
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
     pub async fn withdraw_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
-        if self.for_call().await?.in_force().await?.feature_level < TEAM_LEVEL {
-            return self.remove_request(id, reason).await;
-        }
         self.end_request(id, RequestEnd::Withdrawn, &[reason.to_owned()]).await
     }
 
@@ -213,10 +209,7 @@ impl Client {
     pub async fn move_request_to_front(&self, id: Digest) -> Result<QueueEntry, Failure> {
         let client = self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
-        if in_force.feature_level < TEAM_LEVEL {
-            let text = format!("moving a request needs feature level {TEAM_LEVEL}");
-            return Err(Failure::usage(text).hint("an operator runs redlatch raise-level"));
-        }
+        in_force.check_not_held()?;
         match client.act_on_queue(&signer, &QueueActV1::Front(id)).await? {
             Ok(_) => self.landing_request(id).await,
             Err(it @ Refusal::UnknownIntent) => Err(refused(it).hint("redlatch queue show says how it has ended")),

@@ -147,7 +147,7 @@ async fn earlier(
 ) -> Result<Option<MissionNumber>, Failure> {
     let (signer, rules) = client.signer().await?;
     let name = brief.name()?;
-    rules.check_admission_level("a release")?;
+    rules.check_not_held()?;
     for mission in client.missions_of(&signer.subject.subject_id).await? {
         let Some(open) = live_manifest(client, mission).await?.filter(|it| it.terms.name == name) else {
             continue;
@@ -235,7 +235,6 @@ async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option
 
 /// The newest mission that is a release, among the stored candidates and the live missions.
 async fn latest(client: &Client) -> Result<MissionNumber, Failure> {
-    client.in_force().await?.check_admission_level("a release")?;
     let live = fetch_live(client, None).await?.missions;
     let mut latest = candidates(client).await?.iter().map(|it| it.mission).max();
     for listed in live {

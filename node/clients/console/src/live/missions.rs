@@ -13,7 +13,6 @@ use redlatch_client::mission::waiting;
 use redlatch_client::{Client, Failure};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
-use redlatch_types::limits::MISSION_LEVEL;
 use redlatch_types::records::Stall;
 
 /// After this many missions, a reading fetches no more missing details. The next reading continues.
@@ -83,10 +82,6 @@ pub(super) async fn read(
     rules: &InForce,
     known: &[ListedMission],
 ) -> Result<Vec<ListedMission>, Failure> {
-    // Below this level there are no missions, and older nodes do not know the call.
-    if rules.feature_level < MISSION_LEVEL {
-        return Ok(Vec::new());
-    }
     let listed = client.nodes.missions(None, client.deadline()).await?;
     let mut missions = Vec::new();
     let mut fetches = 0;

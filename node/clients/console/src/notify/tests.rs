@@ -163,7 +163,7 @@ fn the_text_for_a_chat_has_no_link_or_mention_of_an_agent() {
     let body: Value = serde_json::from_slice(&approval_body("ab", &intent, ORIGIN)).expect("JSON");
     assert_eq!(
         body["text"],
-        "redlatch: robin waits for approval of land on demo refs/heads/&lt;!channel&gt;&amp;\\u{202e}: \
+        "redlatch: for alice: robin waits for approval of land on demo refs/heads/&lt;!channel&gt;&amp;\\u{202e}: \
          http://localhost:7480/intents/ab"
     );
 }

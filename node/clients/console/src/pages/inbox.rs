@@ -132,7 +132,7 @@ fn intent(
                     @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" }
                     @else if intent.stage == "frozen" { "being decided" } @else { (plain(&intent.stage)) }
                     @if waits_for_people(intent) && !awaited(intent).is_empty() { " · waits for " (list(awaited(intent))) }
-                    @else if lacks_approvals && intent.awaited.is_some() { " · no person can approve it now" }
+                    @else if lacks_approvals { " · no person can approve it now" }
                     (raised_risk(&intent.risk))
                 }
                 @if !intent.decliners.is_empty() { (badge(Tone::Bad, &format!("declined by {}", list(&intent.decliners)))) }

@@ -7,7 +7,6 @@ use axum::extract::State;
 use axum::response::Response;
 use maud::{Markup, html};
 use redlatch_client::answer::QueueEntry;
-use redlatch_types::limits::QUEUE_LEVEL;
 
 use super::actions::{Subjects, branch};
 use crate::ConsoleContext;
@@ -41,8 +40,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
     let subjects = Subjects::of_commits(context, commits).await;
     html! {
         div #live .queue {
-            @if view.lacks_queue() { p.empty { "The landing queue needs feature level " (QUEUE_LEVEL) "." } }
-            @else if queue.is_none() { p.warning { "No leader has listed the queue, so the console does not know what waits." } }
+            @if queue.is_none() { p.warning { "No leader has listed the queue, so the console does not know what waits." } }
             @else if entries.is_empty() { p.empty { "No landing request is open." } }
             @for ((repository, reference), entries) in branches {
                 h2 { (branch(reference)) " in " (plain(repository)) }

@@ -28,7 +28,6 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::SubjectId;
-use redlatch_types::limits::TEAM_LEVEL;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -90,10 +89,10 @@ impl Login {
             Failure::new(ExitCode::Unavailable, "no node has answered the console yet")
                 .hint("try again in a moment; an operator can stop with redlatch red raise")
         })?;
-        // Below this level, the journal would let a served passkey change the organism without the root's consent.
-        if rules.feature_level < TEAM_LEVEL {
-            let text = format!("the served console needs feature level {TEAM_LEVEL}");
-            return Err(Failure::new(ExitCode::Unavailable, text).hint("ask an operator to run redlatch raise-level"));
+        // The journal of a held organism would let a served passkey change the organism without the root's consent.
+        if rules.is_held() {
+            let text = "the served console needs a higher feature level";
+            return Err(Failure::new(ExitCode::Unavailable, text).hint("ask an operator to run redlatch upgrade check"));
         }
         Ok(rules)
     }

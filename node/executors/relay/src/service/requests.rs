@@ -28,7 +28,6 @@ use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
-use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, GitRef, Text};
 use redlatch_types::{Canonical, Name};
 
@@ -62,7 +61,6 @@ struct Round<'a> {
     gated: &'a GatedRepository,
     repository: &'a Name,
     rules: ConstitutionV1,
-    feature_level: u64,
     /// When the present epoch began. Each stop and each reset begins one.
     epoch_since: u64,
     entries: Vec<(Entry, QueueEntry)>,
@@ -160,16 +158,12 @@ impl Requests {
     ) -> Result<(), Failure> {
         let client = &self.read_leaves(config, repository).await?;
         let in_force = client.in_force().await?;
-        let entries = if in_force.feature_level < QUEUE_LEVEL {
-            Vec::new()
-        } else {
-            client.queue_entries(repository.as_str()).await?
-        };
+        in_force.check_not_held()?;
+        let entries = client.queue_entries(repository.as_str()).await?;
         entries.iter().for_each(|(it, _)| self.attempts.adopt(it));
         let rules = in_force.constitution;
         let epoch_since = in_force.epoch.effective_at;
-        let feature_level = in_force.feature_level;
-        let round = &Round { client, api, gated, repository, rules, feature_level, epoch_since, entries };
+        let round = &Round { client, api, gated, repository, rules, epoch_since, entries };
         let open = self.open.refresh(api).await?;
         let numbers = BTreeSet::from_iter(open.iter().map(|it| it.number));
         self.tracked.retain(|number, _| numbers.contains(number) || self.attempts.followed(*number).is_some());

@@ -45,7 +45,7 @@ impl Agent {
     pub(super) async fn serve_evidence(&self, job: &[u8]) -> Result<(), Failure> {
         self.provider.check_reviewer()?;
         self.client.refresh_rosters().await?;
-        self.client.check_service_build().await?;
+        self.client.check_may_work().await?;
         let act = match EvidenceJob::from_canonical(job) {
             Ok(EvidenceJob::Seal(intent)) => Box::pin(self.seal_verdict(intent)).await?,
             Ok(EvidenceJob::Reveal(intent)) => Box::pin(self.reveal_verdict(intent)).await?,
@@ -103,9 +103,8 @@ impl Agent {
         let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
         let names = self.provider.names(&permit);
         let mut review = permit.settle(assignment).await.and(review)?;
-        // Add the names of the provider and the model, if they were asked. A feature level that records no usage has no
-        // field for these names either.
-        if assignment.records_usage() && material.defect.is_none() {
+        // Add the names of the provider and the model, if they were asked.
+        if material.defect.is_none() {
             let stated = review.release_optional.get_or_insert_default();
             [stated.provider, stated.model] = names;
         }

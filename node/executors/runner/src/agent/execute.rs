@@ -55,7 +55,7 @@ impl Agent {
             self.check_acknowledged(assignment)?;
             return fail(RunEnd::Lost, "the worker has restarted, or has lost the nodes").await;
         }
-        self.client.check_service_build().await?;
+        self.client.check_may_work().await?;
         let contract = assignment.contract().await?;
         let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let unready = |failure: Failure| {

@@ -36,9 +36,7 @@ pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
 /// Tells the journal that an attempt has produced no verdict. A failure is only logged, because the journal refuses the
 /// report if the duty has ended meanwhile.
 pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
-    if assignment.records_usage()
-        && let Err(failure) = assignment.report(RunActV1::NoVerdict(Text::lossy(reason))).await
-    {
+    if let Err(failure) = assignment.report(RunActV1::NoVerdict(Text::lossy(reason))).await {
         tracing::info!(%failure, "a failed try is not recorded");
     }
 }

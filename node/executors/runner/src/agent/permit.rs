@@ -29,12 +29,7 @@ impl Permit {
             let assignment = Arc::clone(&shared_assignment);
             async move { assignment.report_proven(act).await }.boxed()
         });
-        let calls_founder = assignment.records_usage();
-        Permit {
-            access: access.clone(),
-            meter: Meter::within(calls_founder.then_some(ledger), allowance),
-            calls_founder,
-        }
+        Permit { access: access.clone(), meter: Meter::within(Some(ledger), allowance), calls_founder: true }
     }
 
     /// The permit for work outside missions, which the operator has configured. It allows only the provider's hosts,

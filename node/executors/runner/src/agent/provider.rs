@@ -26,7 +26,7 @@ use redlatch_client::{Failure, logs};
 use redlatch_proto::v1;
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::endpoint::as_typed;
-use redlatch_types::limits::{USAGE_LEVEL, VERDICT_TRIES_MAX};
+use redlatch_types::limits::VERDICT_TRIES_MAX;
 use redlatch_types::records::{AccessV1, ReviewV1, RunEnd, Text, WorkTermsV1};
 use redlatch_types::{Digest, MissionNumber, Name};
 
@@ -248,8 +248,6 @@ impl Provider {
             return Err(failure("persons have confirmed only some hosts: set `api` or `proxy = true`"));
         } else if access.priced.contains(subject) && !self.is_priced() {
             return Err(failure("persons have confirmed calls within the budget: set `prices`"));
-        } else if self.is_priced() && !assignment.records_usage() {
-            return Err(failure(format!("`prices` needs feature level {USAGE_LEVEL}")));
         }
         let permit = Permit::new(assignment, access, allowance);
         self.state().meter = Some(Arc::clone(&permit.meter));

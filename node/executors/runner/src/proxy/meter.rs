@@ -34,7 +34,7 @@ pub(crate) type Ledger = Arc<dyn Fn(RunActV1) -> BoxFuture<'static, Result<(), F
 
 /// The count for one program.
 pub(crate) struct Meter {
-    /// `None` outside a mission, and below feature level 10.
+    /// `None` outside a mission.
     ledger: Option<Ledger>,
     /// `None` if the service has no token limit.
     allowance: Option<Allowance>,

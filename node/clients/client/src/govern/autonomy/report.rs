@@ -8,7 +8,6 @@ use redlatch_journal::authority::{Grant, IntentStage};
 use redlatch_journal::evidence::{self, Ledger, percent};
 use redlatch_journal::registry::alone_from;
 use redlatch_model::view;
-use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRuleV1, MetricSpecV1, Mode, Tier};
 use redlatch_types::time::rfc3339;
@@ -22,19 +21,14 @@ const PROMOTE: &str = "redlatch propose grant promote";
 
 /// The answer without an evidence rule.
 pub(super) fn unmeasured(rules: &InForce) -> Autonomy {
-    let next = if rules.feature_level < EVIDENCE_LEVEL {
-        "A rule needs a higher feature level: redlatch upgrade check"
-    } else {
-        "Cases count from the day of the rule: redlatch propose evidence"
-    };
+    let hint = "not measured: the constitution has no evidence rule, so any file justifies a promotion. Cases count from \
+                the day of the rule: redlatch propose evidence";
     Autonomy {
         mode: rules.epoch.active_mode.to_string(),
         leaves: 0.into(),
         rule: None,
         standings: Vec::new(),
-        hints: vec![format!(
-            "not measured: the constitution has no evidence rule, so any file justifies a promotion. {next}"
-        )],
+        hints: vec![hint.to_owned()],
     }
 }
 

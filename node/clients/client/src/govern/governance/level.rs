@@ -6,7 +6,6 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::ADMISSION_LEVEL;
 use redlatch_types::records::FeatureSupportV1;
 use redlatch_types::{Envelope, Refusal};
 
@@ -40,7 +39,7 @@ impl Client {
             return Err(Failure::new(ExitCode::Refused, text).hint("first install the same build on every node"));
         }
         // The journal checks only the nodes. So check here that verifiers, sentinel and actuator support the level too.
-        if lowest >= ADMISSION_LEVEL && in_force.feature_level < lowest {
+        if in_force.feature_level < lowest {
             let parties = upgrade::builds(client).await;
             let others = upgrade::behind(&parties, lowest).filter(|it| !it.party.starts_with("node/"));
             let outdated: Vec<&str> = others.map(|it| it.party.as_str()).collect();

@@ -2,7 +2,7 @@
 //!
 //! The command asks each node and verifier, the sentinel and the actuator for its *build*, the hash of its executable.
 //! It then lists the *obstacles* that prevent raising the feature level, and names the next step. The target is
-//! `SERVED_LEVEL`, the highest feature level that this tool supports.
+//! `LATEST_LEVEL`, the highest feature level that this tool supports.
 
 use std::time::Duration;
 
@@ -10,10 +10,9 @@ use futures::future::join_all;
 use redlatch_base::party::meet;
 use redlatch_base::transport::{Link, status_text};
 use redlatch_base::world;
-use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_types::limits::{REPLACEMENT_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{BuildsV1, CheckV1, PinnedParty, RosterNode, TestProtection};
 
 use super::scopes;
@@ -30,34 +29,45 @@ const PARTY_TIMEOUT: Duration = Duration::from_secs(3);
 type Answer = Result<(String, u64, String), String>;
 
 impl Client {
-    /// Asks every node and verifier, the sentinel and the actuator what they run.
-    pub async fn check_upgrade(&self) -> Result<Upgrade, Failure> {
+    /// Asks every node and verifier, the sentinel and the actuator what they run. With a `release`, each party and
+    /// package that differs from it is an obstacle too.
+    pub async fn check_upgrade(&self, release: Option<ReleasedBuilds>) -> Result<Upgrade, Failure> {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
         let mut upgrade = judge(in_force.feature_level, &in_force.roster.builds, parties);
-        let checks = in_force.constitution.checks.iter().filter(|_| in_force.feature_level >= TEAM_LEVEL);
-        upgrade.suggestions.extend(checks.filter_map(report_suggestion));
+        if !in_force.is_held() {
+            upgrade.suggestions.extend(in_force.constitution.checks.iter().filter_map(report_suggestion));
+        }
         upgrade.suggestions.extend(in_force.served_passkeys_suggestion());
-        Ok(with_scopes(upgrade, &in_force))
-    }
-
-    /// Like [`Client::check_upgrade`], but each party and package that differs from the release is an obstacle too.
-    pub async fn check_upgrade_to(&self, release: ReleasedBuilds) -> Result<Upgrade, Failure> {
-        Ok(compare(self.check_upgrade().await?, release))
+        upgrade.suggestions.extend(scopes::suggestions(&in_force));
+        if let Some(release) = release {
+            upgrade = compare(upgrade, release);
+        }
+        Ok(with_raise_obstacles(upgrade, &in_force))
     }
 }
 
-/// Adds the obstacles and suggestions about the persons' scopes. These obstacles block only the last step,
-/// `raise-level`, so they determine the next step only if there is no other obstacle.
-fn with_scopes(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
-    let obstacles = scopes::obstacles(rules);
-    if upgrade.obstacles.is_empty() && !obstacles.is_empty() {
-        upgrade.next = String::from("run the suggested commands of redlatch upgrade check, and have each one approved");
+/// Adds the obstacles that no installation removes: a stop, and realms with too few approvers.
+///
+/// They come before any installation, because new nodes hold the organism until its level is raised. Only the repair of
+/// a faulty party comes earlier, because persons may need that party to decide.
+fn with_raise_obstacles(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
+    upgrade.raise_obstacles = scopes::obstacles(rules);
+    let mut step = "run the suggested commands of redlatch upgrade check, and have each one approved";
+    if rules.feature_level < LATEST_LEVEL && !rules.grounds.is_empty() {
+        upgrade.raise_obstacles.insert(0, "a stop is in force, and every stop refuses the raise".to_owned());
+        step = "see redlatch red show, and let persons end the stop: redlatch propose reset --cause TEXT";
     }
-    upgrade.obstacles.extend(obstacles);
-    upgrade.suggestions.extend(scopes::suggestions(rules));
+    if !upgrade.raise_obstacles.is_empty() && !has_faulty_party(&upgrade) {
+        step.clone_into(&mut upgrade.next);
+    }
+    upgrade.obstacles.extend_from_slice(&upgrade.raise_obstacles);
     upgrade
+}
+
+fn has_faulty_party(upgrade: &Upgrade) -> bool {
+    upgrade.parties.iter().any(|it| !it.note.is_empty())
 }
 
 /// Suggests how to let a check read a test report. `None` if the check already reads a report, or if it takes its
@@ -132,33 +142,30 @@ pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item =
 /// Derives the obstacles and the next step from the parties' answers. `listed` has the roster's approved builds.
 fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
     let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
-    let outdated: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
+    let outdated: Vec<&PartyBuild> = behind(&parties, LATEST_LEVEL).collect();
     let next = match (troubled.first(), outdated.first()) {
         // Repair a troubled party first. Restarting another party during that outage could cost the majority.
         (Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
         (None, Some(first)) => installation_step(first),
-        (None, None) if feature_level < SERVED_LEVEL => String::from(
-            "install the new package on every executor and client, which this command cannot ask; save a backup; then \
-             run redlatch raise-level, after which no party can go back",
+        (None, None) if feature_level < LATEST_LEVEL => String::from(
+            "install the new package on every executor and client, which this command cannot ask; save a backup, \
+             because no party can go back afterwards; then run redlatch raise-level",
         ),
         (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
     };
     let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
-    let outdated = outdated.iter().map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
-    let replacement_advice = format!(
-        "reach feature level {REPLACEMENT_LEVEL}, and save a backup: below it the root cannot replace lost verifiers, so \
-         the loss of two ends the organism"
-    );
+    let outdated = outdated.iter().map(|it| format!("{} runs a build below level {LATEST_LEVEL}", it.party));
     Upgrade {
         feature_level: feature_level.into(),
-        supported_level: SERVED_LEVEL.into(),
+        supported_level: LATEST_LEVEL.into(),
         node_builds: listed.nodes.iter().map(ToString::to_string).collect(),
         verifier_builds: listed.verifiers.iter().map(ToString::to_string).collect(),
         service_builds: listed.services.iter().map(ToString::to_string).collect(),
         obstacles: troubles.chain(outdated).collect(),
+        raise_obstacles: Vec::new(),
         next,
         parties,
-        suggestions: Vec::from_iter((feature_level < REPLACEMENT_LEVEL).then_some(replacement_advice)),
+        suggestions: Vec::new(),
         release: None,
     }
 }
@@ -199,8 +206,9 @@ fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
         found.push((format!("{} runs a build that is not in the release", party.party), installation_step(party)));
     }
     // The repair of a faulty party stays the first step.
-    let has_faulty_party = upgrade.parties.iter().any(|it| !it.note.is_empty());
-    if !has_faulty_party && let Some((_, step)) = found.first() {
+    if !has_faulty_party(&upgrade)
+        && let Some((_, step)) = found.first()
+    {
         upgrade.next.clone_from(step);
     }
     upgrade.obstacles.extend(found.into_iter().map(|(obstacle, _)| obstacle));
@@ -209,6 +217,10 @@ fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::GroundNumber;
+    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::records::RedScope;
+
     use super::*;
 
     fn running(name: &str, level: u64) -> PartyBuild {
@@ -224,47 +236,51 @@ mod tests {
                 ..ReleasedBuilds::default()
             };
             let listed = BuildsV1 { nodes: vec![redlatch_types::Digest([listed; 32])], ..BuildsV1::default() };
-            compare(judge(SERVED_LEVEL, &listed, vec![party]), release)
+            compare(judge(LATEST_LEVEL, &listed, vec![party]), release)
         };
         // A released program does not count for another role.
-        let other = || running("verifier/v1", SERVED_LEVEL);
+        let other = || running("verifier/v1", LATEST_LEVEL);
         for (upgrade, obstacles, next) in [
             (compared(&["a.deb"], 0, party("node/n1".to_owned(), Err(String::new()))), 3, "restart nothing"),
             (compared(&["a.deb"], 0, other()), 3, "install nothing"),
             (compared(&[], 0, other()), 2, "run redlatch propose builds"),
             (compared(&[], 0xab, other()), 1, "install the new package on the host of verifier/v1"),
-            (compared(&[], 0xab, running("node/n1", SERVED_LEVEL)), 0, "nothing"),
+            (compared(&[], 0xab, running("node/n1", LATEST_LEVEL)), 0, "nothing"),
         ] {
             assert!(upgrade.obstacles.len() == obstacles && upgrade.next.starts_with(next), "{upgrade:?}");
         }
     }
 
     #[test]
-    fn says_that_lower_levels_cannot_replace_lost_verifiers() {
-        let suggestions = |level| judge(level, &BuildsV1::default(), Vec::new()).suggestions.concat();
-        assert!(suggestions(REPLACEMENT_LEVEL - 1).contains("cannot replace lost verifiers"));
-        assert_eq!(suggestions(REPLACEMENT_LEVEL), "");
-    }
+    fn a_stop_and_missing_scopes_come_after_a_repair_and_before_any_installation() {
+        let check = |rules: &InForce, party| {
+            with_raise_obstacles(judge(rules.feature_level, &BuildsV1::default(), vec![party]), rules)
+        };
+        let mut rules = scopes::tests::with_ops(10, &["gate"]);
+        let upgrade = check(&rules, running("node/n1", 10));
+        assert!(upgrade.next.contains("suggested commands") && upgrade.obstacles.len() == 2, "{upgrade:?}");
+        assert_eq!(upgrade.raise_obstacles, ["at level 11, too few persons could approve in ops"]);
 
-    #[test]
-    fn missing_scopes_come_after_the_packages_and_before_the_level() {
-        let rules = scopes::tests::with_ops(10, &["gate"]);
-        let check = |build| with_scopes(judge(10, &BuildsV1::default(), vec![running("node/n1", build)]), &rules);
-        assert!(check(10).next.starts_with("install the new package on the host"));
-        let upgrade = check(SERVED_LEVEL);
-        assert!(upgrade.next.contains("suggested commands") && upgrade.obstacles[0].ends_with("in ops"));
-        assert!(upgrade.suggestions.concat().contains("propose subject scopes deputy"));
+        let cause = GroundCause::RootAct(1);
+        rules.grounds.push(Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause });
+        let upgrade = check(&rules, running("node/n1", LATEST_LEVEL));
+        assert!(upgrade.next.contains("redlatch propose reset") && upgrade.obstacles[0].contains("a stop"));
+        assert_eq!(upgrade.obstacles, upgrade.raise_obstacles);
+        assert!(check(&rules, party("node/n1".to_owned(), Err(String::new()))).next.contains("doctor"));
+
+        rules.feature_level = LATEST_LEVEL;
+        assert_eq!(check(&rules, running("node/n1", LATEST_LEVEL)).obstacles, [""; 0], "no raise is left");
     }
 
     #[test]
     fn names_one_step_after_the_other() {
         let next = |level, parties| judge(level, &BuildsV1::default(), parties).next;
-        let (new, old) = (SERVED_LEVEL, 0);
+        let (new, old) = (LATEST_LEVEL, 0);
         let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
         assert!(next(8, vec![running("node/n1", old), silent]).ends_with("doctor on the host of node/n3"));
         assert!(next(8, vec![running("node/n1", new), running("node/n2", old)]).contains("host of node/n2"));
         assert!(next(8, vec![running("sentinel/s", old)]).contains("root draft"));
-        assert!(next(8, vec![running("node/n1", new)]).contains("raise-level"));
+        assert!(next(8, vec![running("node/n1", new)]).ends_with("redlatch raise-level"));
         assert!(next(new, vec![running("node/n1", new)]).starts_with("nothing"));
     }
 }

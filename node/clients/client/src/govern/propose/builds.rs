@@ -98,7 +98,7 @@ impl Builds {
         if self.is_release {
             let mut notices = Vec::new();
             if !self.only && (listed.nodes.is_empty() || listed.verifiers.is_empty()) {
-                notices = builds.add_running(listed, &Box::pin(client.check_upgrade()).await?.parties);
+                notices = builds.add_running(listed, &Box::pin(client.check_upgrade(None)).await?.parties);
             }
             notices.extend(builds.defer_services(rules).map(str::to_owned));
             for text in notices {

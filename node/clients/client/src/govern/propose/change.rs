@@ -153,15 +153,26 @@ pub struct Swap {
 }
 
 impl Change {
+    /// Whether the change sets rules for daily work. A held organism needs no such change to raise its level.
+    pub(super) fn sets_rules_of_work(&self) -> bool {
+        matches!(
+            self,
+            Change::Check(_)
+                | Change::Protect(_)
+                | Change::Owners(_)
+                | Change::Forge(_)
+                | Change::Serve(_)
+                | Change::RatifyBlock(_)
+                | Change::ArchiveBlock(..)
+                | Change::Evidence(_)
+                | Change::RemoveEvidence
+        )
+    }
+
     /// If the change needs the feature level `ADMISSION_LEVEL`, returns the name of the feature for an error message.
     pub(super) fn later_feature(&self) -> Option<&'static str> {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
-            Change::Evidence(_) | Change::RemoveEvidence => Some("an evidence rule"),
-            Change::Check(_) => Some("a named check"),
-            Change::RatifyBlock(_) | Change::ArchiveBlock(..) => Some("a block"),
-            Change::Protect(_) => Some("a choice of protected refs"),
-            Change::Serve(_) => Some("a list of served paths"),
             Change::Builds(_) => Some("a list of builds"),
             Change::Adopt(_) => Some("an adoption"),
             Change::RestoreGrants(_) => Some("a restoration"),

@@ -7,7 +7,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, NAME_LEN_MAX, SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::CHECKS_PER_REPOSITORY_MAX;
 
 use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
 use serde::{Deserialize, Serialize};
@@ -61,8 +61,7 @@ pub struct Check {
     /// Patterns of the files and folders of the tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_paths: Vec<String>,
-    /// Whether an empty `test_paths` stays empty in a proposal. Otherwise it is filled with the default test paths,
-    /// from feature level 10 on.
+    /// Whether an empty `test_paths` stays empty in a proposal. Otherwise it is filled with the default test paths.
     #[serde(skip)]
     pub no_test_paths: bool,
     /// Whether a landing may change or remove old tests without persons, if it still passes them.
@@ -151,7 +150,7 @@ impl Check {
         CheckOptions::among(self.paths.iter().map(String::as_str))
     }
 
-    /// The check with these options. They need feature level 11.
+    /// The check with these options.
     #[must_use]
     pub fn with_options(self, options: CheckOptions) -> Check {
         Check { paths: [self.patterns(), options.entries()].concat(), ..self }
@@ -162,11 +161,11 @@ impl Check {
         self.paths.iter().filter(|it| !CheckOptions::is_entry(it)).cloned().collect()
     }
 
-    /// Fills each empty list of paths with the defaults for this feature level.
+    /// Fills each empty list of paths with its defaults.
     ///
     /// A check that the forge's CI runs always gets its default defining paths, in addition to the typed paths.
     #[must_use]
-    pub fn with_defaults(mut self, feature_level: u64) -> Check {
+    pub fn with_defaults(mut self) -> Check {
         if self.patterns().is_empty() || self.ci.is_some() {
             let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
             // Insert after the patterns, because the options end the list.
@@ -176,7 +175,7 @@ impl Check {
         if self.dependency_paths.is_empty() {
             self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
         }
-        if self.test_paths.is_empty() && !self.no_test_paths && feature_level >= SCOPE_LEVEL {
+        if self.test_paths.is_empty() && !self.no_test_paths {
             self.test_paths = usual_test_paths();
         }
         self
@@ -272,6 +271,8 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
 
 /// The record of a proposed check, with the default runners, defining paths, test paths and protection.
 pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
+    // A trial may follow, so refuse before it and not only with the proposal.
+    in_force.check_not_held()?;
     if check.runners.is_empty() {
         check.runners = runners(in_force, &check.repository);
     }
@@ -280,7 +281,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
             .hint("enrol one with redlatch enrol, and admit it"));
     }
     let mut options = check.options();
-    if options.protection == TestProtection::Paths && check.ci.is_none() && in_force.feature_level >= TEAM_LEVEL {
+    if options.protection == TestProtection::Paths && check.ci.is_none() {
         // `Paths` is the value if the user has chosen no protection. Raise it to `Scripts`, or keep the higher
         // protection of the check in force, so that proposing a check again does not drop `Report` by an oversight.
         let mut checks_in_force = in_force.constitution.all_checks();
@@ -290,7 +291,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
             replaced.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
         check = check.with_options(options);
     }
-    check.with_defaults(in_force.feature_level).record().map_err(Failure::usage)
+    check.with_defaults().record().map_err(Failure::usage)
 }
 
 /// The enrolled runners of a repository.
@@ -309,23 +310,6 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         let name = &check.name;
         let repository = &check.repository;
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
-        if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
-            return Err(format!(
-                "check {name}: CI, a setup, hosts, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
-                 run redlatch raise-level first"
-            ));
-        }
-        if in_force.feature_level < TEAM_LEVEL && check.has_options() {
-            return Err(format!(
-                "check {name}: a report, tries and an overlay need feature level {TEAM_LEVEL}: run redlatch raise-level first"
-            ));
-        }
-        if in_force.feature_level < TEAM_LEVEL && check.terms.has_long_hosts() {
-            return Err(format!(
-                "check {name}: a host of more than {NAME_LEN_MAX} characters needs feature level {TEAM_LEVEL}: \
-                 run redlatch raise-level first"
-            ));
-        }
         if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
             return Err(format!(
                 "check {name}: runners must push to {}: free it with redlatch propose protect",
@@ -347,6 +331,8 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
+
     use super::*;
 
     fn check() -> Check {
@@ -388,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn test_paths_are_the_default_from_their_level_on_and_are_refused_below_it() {
+    fn gives_a_check_the_usual_test_paths_and_refuses_it_in_a_held_organism() {
         let proposed = |level, test_paths: &[&str], no_test_paths| {
             let world = redlatch_kit::World::with_runner(level);
             let rules = redlatch_model::view::in_force(&world.state.authority).expect("founded");
@@ -402,10 +388,9 @@ mod tests {
             let next = amended(&check, &InForce::read(&rules).expect("readable"), 1);
             next.map(|it| it.checks[0].terms.test_paths.len()).map_err(|it| it.text)
         };
-        assert_eq!(proposed(SCOPE_LEVEL, &[], false), Ok(usual_test_paths().len()));
-        assert_eq!(proposed(SCOPE_LEVEL, &["t"], false), Ok(1));
-        assert_eq!(proposed(SCOPE_LEVEL, &[], true), Ok(0));
-        assert_eq!(proposed(SCOPE_LEVEL - 1, &[], false), Ok(0));
-        assert!(proposed(SCOPE_LEVEL - 1, &["t"], false).is_err_and(|it| it.contains("raise-level")));
+        assert_eq!(proposed(LATEST_LEVEL, &[], false), Ok(usual_test_paths().len()));
+        assert_eq!(proposed(LATEST_LEVEL, &["t"], false), Ok(1));
+        assert_eq!(proposed(LATEST_LEVEL, &[], true), Ok(0));
+        assert!(proposed(WORK_LEVEL - 1, &[], false).is_err_and(|it| it.contains("feature_level")));
     }
 }

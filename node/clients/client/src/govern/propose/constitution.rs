@@ -130,19 +130,20 @@ pub(super) fn edited(
     let invalid = |what: String| Failure::usage(format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
     let next = edited.apply(current, now).map_err(invalid)?;
-    if next.checks != current.checks || next.protections != current.protections {
-        in_force.check_admission_level("a named check or a choice of protected refs")?;
+    let sets_rules_of_work = next.checks != current.checks
+        || next.protections != current.protections
+        || next.forges != current.forges
+        || next.served_paths != current.served_paths
+        || next.reserved_resources != current.reserved_resources;
+    if sets_rules_of_work {
+        in_force.check_not_held()?;
     }
     for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
         // Fails unless the repository has a git gate.
         in_force.named_repository(added.as_str())?;
     }
     check_new_rules(in_force, &next)?;
-    if next.served_paths != current.served_paths {
-        in_force.check_admission_level("a list of served paths")?;
-    }
     for scope in next.reserved_resources.iter().filter(|it| !current.reserved_resources.contains(it)) {
-        in_force.check_admission_level("a reserved resource")?;
         let prefix = scope.ref_prefix.as_str();
         // The resources of an effector that can be reserved are its calls, whose names begin with `CALLS`.
         let is_of_effector = in_force.effector_address(&scope.repository).is_some();

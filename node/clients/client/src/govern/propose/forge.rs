@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX, QUEUE_LEVEL};
+use redlatch_types::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
 use redlatch_types::records::{ActorKind, ConstitutionV1, ForgeRulesV1};
 use redlatch_types::{Digest, Name, Refusal, SubjectId};
 use serde::{Deserialize, Serialize};
@@ -105,9 +105,7 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Resu
     };
     for rules in next.forges.iter().filter(|it| !in_force.constitution.forges.contains(it)) {
         let repository = &rules.repository;
-        if in_force.feature_level < QUEUE_LEVEL {
-            return Err(refused(Refusal::FeatureLevel));
-        } else if !in_force.relayed.contains(repository.as_str()) {
+        if !in_force.relayed.contains(repository.as_str()) {
             return Err(Failure::usage(format!("{repository} has no relay")).hint("run redlatch gate connect first"));
         }
         let may_act = in_force.subjects.iter().filter(|it| {

@@ -76,7 +76,7 @@ pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_f
     {
         client.reporter().notice(format!("once it is decided, {} begins at {}", it.mode, rfc3339(it.activates_at)));
     }
-    let live = client.nodes.all_intents(client.left()).await.unwrap_or_default().0;
+    let live = client.nodes.all_intents(client.left()).await.unwrap_or_default();
     if live.iter().any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed") {
         client
             .reporter()

@@ -5,7 +5,6 @@
 //! it has passed a trial in an overlay.
 
 use redlatch_journal::summary::TrialVerdict;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::CheckV1;
 
 use super::check::{Check, completed};
@@ -34,7 +33,7 @@ impl Client {
             completed(Check { repository: repository.clone(), ..with_overlay(allows_overlay) }, &in_force)
         };
         let try_with = async |allows_overlay| trial(&record(allows_overlay)?).await;
-        let may_use_overlay = in_force.feature_level >= TEAM_LEVEL && check.ci.is_none();
+        let may_use_overlay = check.ci.is_none();
         let (allows_overlay, mut result) =
             if may_use_overlay { choose(try_with, self.reporter()).await? } else { (false, try_with(false).await?) };
         // Make the result name the check that is returned. On a machine that cannot mount an overlay, the two differ:

@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{ActorKind, CALLS, ConstitutionV1, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
 use redlatch_types::{Digest, Name, Refusal, SubjectId};
 
@@ -83,9 +82,6 @@ impl Ownership {
 
     /// The next constitution, with these owners. Tells the user of each rule that is added or removed.
     pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
-        if in_force.feature_level < TEAM_LEVEL {
-            return Err(refused(Refusal::FeatureLevel).hint("redlatch upgrade check shows the next step"));
-        }
         let current = in_force.constitution.owner_rules();
         let rules = self.edited(in_force, reporter)?;
         if rules == current {
@@ -316,7 +312,5 @@ mod tests {
             let text = apply(&mut rules, &change).expect_err(cause);
             assert!(text.contains(cause), "{text}");
         }
-        rules.feature_level = TEAM_LEVEL - 1;
-        assert!(apply(&mut rules, &set(Owned::Realm, "deputy")).expect_err("too early").contains("feature_level"));
     }
 }

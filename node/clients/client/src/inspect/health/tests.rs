@@ -105,6 +105,21 @@ fn unavailable(words: &str, change: impl FnOnce(&mut Facts)) {
 }
 
 #[test]
+fn a_held_organism_is_not_green_and_names_the_next_step() {
+    let hold = |it: &mut Facts| it.rules.feature_level = redlatch_types::limits::WORK_LEVEL - 1;
+    unavailable("is held at feature level 10", hold);
+    let mut facts = Facts::healthy();
+    hold(&mut facts);
+    facts.status.stops.insert("latch 1".to_owned());
+    facts.status.judge(Some(&facts.rules), &facts.observed);
+    let steps = Vec::from_iter(facts.status.problems.iter().map(|it| it.next.as_str()));
+    assert_eq!(
+        (facts.status.state, steps),
+        (State::Stopped, vec!["See redlatch red show", "Run redlatch upgrade check"])
+    );
+}
+
+#[test]
 fn an_open_red_is_a_stop_before_any_node_knows_it() {
     let stopped = |change: fn(&mut Facts)| expect(State::Stopped, "has signed a RED", change);
     stopped(|it| it.report("sentinel/sentinel").open_reds = 1);
@@ -238,7 +253,7 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
 }
 
 #[test]
-fn what_is_unknown_of_a_protection_or_to_an_earlier_build_is_no_problem() {
+fn what_is_unknown_of_a_protection_or_a_party_is_no_problem() {
     expect(State::Green, "", |it| it.drift("unknown", "may not read the rules"));
     expect(State::Green, "drift in demo", |it| it.drift("moved", ""));
     expect(State::Green, "", |it| it.observed = Observed::default());

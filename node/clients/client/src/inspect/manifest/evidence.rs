@@ -18,7 +18,7 @@ pub(super) async fn modes(client: Client) -> [Fact; 3] {
 
 /// Returns three facts: the modes that this program supports, those with enough evidence, and those that lack evidence.
 ///
-/// `modes` is empty if no node has answered, or if the node has an earlier build. The last two facts are then unknown.
+/// `modes` is empty if no node has answered. The last two facts are then unknown.
 pub(super) fn of_modes(modes: &[v1::ModeEvidence]) -> [Fact; 3] {
     let supported = Vec::from_iter(Mode::ALL.iter().map(ToString::to_string)).join(", ");
     let fact = |name, entries: Vec<String>| match Fact::unknown(name, "journal") {

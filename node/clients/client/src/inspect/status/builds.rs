@@ -6,7 +6,6 @@
 
 use redlatch_base::Role;
 use redlatch_types::Digest;
-use redlatch_types::limits::SERVICE_BUILDS_LEVEL;
 
 use crate::answer::UnlistedBuild;
 use crate::in_force::InForce;
@@ -31,12 +30,11 @@ pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild>
     alarms.collect()
 }
 
-/// Returns a hint with the command to list the builds of services, if the feature level allows a list and there is
-/// none.
+/// Returns a hint with the command to list the builds of services, if the roster has no such list.
 pub(super) fn hint(rules: &InForce) -> Option<String> {
     let text = "git gates, effectors, runners and brains may run any build. List the executables redlatch, redlatch-runner \
                 and redlatch-brain: redlatch propose builds --service FILE --service FILE --service FILE";
-    (rules.feature_level >= SERVICE_BUILDS_LEVEL && rules.roster.builds.services.is_empty()).then(|| text.to_owned())
+    rules.roster.builds.services.is_empty().then(|| text.to_owned())
 }
 
 #[cfg(test)]
@@ -67,11 +65,8 @@ mod tests {
     }
 
     #[test]
-    fn names_a_missing_list_of_services_from_its_level_on() {
+    fn names_a_missing_list_of_services() {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        rules.feature_level = SERVICE_BUILDS_LEVEL - 1;
-        assert_eq!(hint(&rules), None);
-        rules.feature_level = SERVICE_BUILDS_LEVEL;
         assert!(hint(&rules).is_some());
         rules.roster.builds.services.push(Digest::ZERO);
         assert_eq!(hint(&rules), None);

@@ -9,7 +9,7 @@ use redlatch_proto::v1::ClusterResponse;
 use crate::answer::Certificate;
 use crate::inspect::health::Observed;
 
-/// Holder and validity of a node's certificate. Older builds do not report it.
+/// Holder and validity of a node's certificate.
 pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
     let holder = format!("{}/{}", Role::Node, shown.node);
     Some((holder, shown.certificate.clone()?.into()))

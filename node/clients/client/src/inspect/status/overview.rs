@@ -274,7 +274,7 @@ fn proposal_words(intent: &LiveIntent, only: Option<&str>) -> String {
 
 fn decision_line(intent: &LiveIntent, kind: OrganismKind, only: Option<&str>) -> String {
     let missing = usize::try_from(intent.required).unwrap_or(usize::MAX).saturating_sub(intent.approvers.len());
-    let who = persons(intent.awaited.as_deref().unwrap_or_default(), missing);
+    let who = persons(&intent.awaited, missing);
     let id = short(&intent.intent);
     let command = command_for_person(kind, format!("redlatch approve {id} or redlatch decline {id} --reason TEXT"));
     format!("for {who}: {} {}; answer with {command}", intent.proposer, proposal_words(intent, only))
@@ -298,7 +298,7 @@ fn waiting(
     only: Option<&str>,
 ) -> Vec<String> {
     let parts = [
-        (intents.as_ref().is_none_or(|it| it.is_cut), "unknown which decisions wait: try redlatch intent list"),
+        (intents.is_none(), "unknown which decisions wait: try redlatch intent list"),
         (requests.is_none(), "unknown which landing requests wait: try redlatch queue"),
         (missions.is_none(), "unknown which missions wait: try redlatch mission list"),
     ];
@@ -438,7 +438,7 @@ mod tests {
             approvers: Vec::new(),
             required: 1,
             decliners: Vec::new(),
-            awaited: Some(vec!["anna".to_owned(), "ben".to_owned()]),
+            awaited: vec!["anna".to_owned(), "ben".to_owned()],
             expires_at: String::new(),
         }
     }

@@ -9,7 +9,6 @@ use redlatch_base::transport::{Link, status_text};
 use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use tonic::Code;
 
 use crate::answer::AskedVerifier;
 use crate::client::Client;
@@ -37,8 +36,6 @@ async fn silence(link: &Link, within: Duration) -> Option<String> {
     let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     match world::timeout(within, verifier.last(v1::LastRequest {})).await {
         Ok(Ok(_)) => None,
-        // The verifier runs, but has an earlier build that does not know this call.
-        Ok(Err(status)) if status.code() == Code::Unimplemented => None,
         Ok(Err(status)) => Some(status_text(&status)),
         Err(late) => Some(late.to_string()),
     }

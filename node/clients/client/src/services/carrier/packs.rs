@@ -22,7 +22,7 @@ use crate::git::{Git, ObjectId, read_at_most};
 
 /// Time limit for each call of git, and for the leader's answer. The request waits meanwhile.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// How long no pack is sent after the leader has not accepted one. Nodes of release 1.0.0 accept none.
+/// How long no pack is sent after the leader has not accepted one.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
 /// The git command that writes the objects. `--window=0` turns off the search for deltas, which would cost more time
 /// than it saves.
@@ -65,8 +65,7 @@ impl PackSender {
         let pack = v1::CandidatePack { statement: signer.seal(scope, &statement).to_canonical(), ..pack };
         let answer = client.nodes.support(Support::Pack(pack), TIMEOUT).await;
         let mut sent = self.sent();
-        // Do not pause for the first failure after a success. It does not mean that the leader runs a release without
-        // packs.
+        // Do not pause for the first failure after a success. One late answer does not mean an outage.
         let failed_at = (answer.is_err() && sent.last.is_none()).then(Monotonic::now);
         *sent = Sent { last: answer.is_ok().then_some(contents), failed_at };
     }

@@ -61,7 +61,7 @@ impl ProvenJob {
     ) -> Result<Judged, Failure> {
         let check = &self.job.check;
         let base = ObjectId::of_bytes(&self.job.request.base_commit().0).map(|(it, _)| it);
-        let compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.lists_all).await;
+        let compared = old_tests::compare(workspace, check, base.as_ref(), changed).await;
         let mut judged = Judged { redefinition: compared.redefinition, ..Judged::default() };
         if !ran.has_passed() {
             return Ok(judged);
@@ -149,24 +149,19 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 }
 
 impl Judged {
-    /// Writes all findings into a receipt of a named check, and returns the logs that they name. If `lists_all` is not
-    /// set, as below feature level 11, the receipt gets only the first weakening.
-    pub(super) fn add_to(self, receipt: &mut GateReceiptV1, lists_all: bool) -> Vec<Vec<u8>> {
+    /// Writes all findings into a receipt of a named check, and returns the logs that they name.
+    pub(super) fn add_to(self, receipt: &mut GateReceiptV1) -> Vec<Vec<u8>> {
         // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
         // persons approve.
         let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
         let mut logs = Vec::new();
-        if lists_all {
-            let mut full_list = (named.join("\n") + "\n").into_bytes();
-            let omitted_count = named.len().saturating_sub(NAMED_MAX);
-            named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
-            if omitted_count > 0 {
-                full_list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
-                named.push(format!("and {omitted_count} more: redlatch check log {}", Digest::of(&full_list)));
-                logs.push(full_list);
-            }
-        } else {
-            named.truncate(1);
+        let mut full_list = (named.join("\n") + "\n").into_bytes();
+        let omitted_count = named.len().saturating_sub(NAMED_MAX);
+        named = named.iter().take(NAMED_MAX).map(|it| Sentence::lossy(it).to_string()).collect();
+        if omitted_count > 0 {
+            full_list.truncate(usize::try_from(LOG_BYTES_MAX).unwrap_or(usize::MAX));
+            named.push(format!("and {omitted_count} more: redlatch check log {}", Digest::of(&full_list)));
+            logs.push(full_list);
         }
         // `OldTestsV1`, if there is one, takes the first sentence. The remaining sentences become findings.
         let mut remaining = named.into_iter();
@@ -207,7 +202,7 @@ mod tests {
             .record()
             .clone();
         let weakenings = Vec::from_iter((0..25).map(|it| format!("{it} {}", "ä\n".repeat(200))));
-        let logs = Judged { weakenings, ..Judged::default() }.add_to(&mut receipt, true);
+        let logs = Judged { weakenings, ..Judged::default() }.add_to(&mut receipt);
         let notes = receipt.weakenings();
         assert_eq!((notes.len(), String::from_utf8_lossy(&logs[0]).lines().count()), (NAMED_MAX + 1, 25));
         assert_eq!(notes[NAMED_MAX].to_string(), format!("and 5 more: redlatch check log {}", Digest::of(&logs[0])));

@@ -98,7 +98,7 @@ impl Measurer {
                         continue;
                     }
                 }
-                self.client.check_service_build().await?;
+                self.client.check_may_work().await?;
                 let act = EvidenceActV1::Measure(Box::new(measurement.clone()));
                 match self.client.for_call().await?.record_evidence(&act).await {
                     Err(failure) if failure.refusal.is_some_and(|it| OUTDATED.contains(&it)) => {}

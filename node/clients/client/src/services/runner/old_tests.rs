@@ -38,7 +38,6 @@ pub(super) async fn compare(
     check: &CheckV1,
     base: Option<&ObjectId>,
     changed: &[String],
-    is_lenient: bool,
 ) -> Compared {
     let defining = check.first_defining(changed.iter().map(String::as_str));
     let by_paths = Compared {
@@ -50,7 +49,7 @@ pub(super) async fn compare(
     let Some(base) = base.filter(|_| has_tests || has_dependencies) else {
         return by_paths;
     };
-    match compare_files(workspace.git(), check, [base, workspace.commit()], has_tests, is_lenient).await {
+    match compare_files(workspace.git(), check, [base, workspace.commit()], has_tests).await {
         Ok(compared) if has_dependencies => compared,
         Ok(compared) => Compared { redefinition: by_paths.redefinition, ..compared },
         Err(it) => Compared { weakenings: vec![format!("the tests cannot be compared: {}", it.text)], ..by_paths },
@@ -62,7 +61,6 @@ async fn compare_files(
     check: &CheckV1,
     [base, commit]: [&ObjectId; 2],
     has_tests: bool,
-    is_lenient: bool,
 ) -> Result<Compared, Failure> {
     let mut listings = Vec::new();
     for id in [base, commit].map(ToString::to_string) {
@@ -73,10 +71,8 @@ async fn compare_files(
         listings.push(listing);
     }
     let is_test = path_matcher(&check.terms.test_paths);
-    let mut files = TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?;
-    if is_lenient {
-        files = files.lenient();
-    }
+    let mut files =
+        TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?.lenient();
     if check.reads_sources() {
         files = files.with_sources();
     }
@@ -154,12 +150,12 @@ mod tests {
         check.terms.test_paths = vec![Text::lossy("tests")];
         for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
             check.terms.old_tests_may_change = may_change;
-            let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+            let compared = compare_files(&git, &check, [&base, &new], true).await.expect("compared");
             assert_eq!(compared.restored.as_ref().map(tree), Some(tree(&expected)));
             assert_eq!(compared.weakenings, change);
         }
         check.terms.test_paths = vec![Text::lossy("tests/b/c")];
-        let compared = compare_files(&git, &check, [&base, &new], true, true).await.expect("compared");
+        let compared = compare_files(&git, &check, [&base, &new], true).await.expect("compared");
         assert_eq!((compared.restored, compared.weakenings.len()), (None, 0));
     }
 

@@ -1,33 +1,16 @@
 //! The client's side of repeated guarded calls.
 //!
-//! An action's definition can forbid running the same call twice. The call carries that rule, and any request for a
-//! second run, as *marks*: special arguments that the action's program does not get. This file sets the marks. If
-//! the journal refuses a call as a repeat, this file also finds the earlier call.
+//! An action's definition can forbid running the same call twice. If the journal refuses a call as a repeat, this file
+//! finds the earlier call.
 
-use redlatch_types::limits::TEAM_LEVEL;
-use redlatch_types::records::{CallPayload, CallV1, RepeatRule, SovereignActionIntentV1};
+use redlatch_types::records::{CallPayload, SovereignActionIntentV1};
 use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
 
-use super::{Run, called, current_report, finish};
+use super::{called, current_report, finish};
 use crate::answer::{Called, IntentReport};
 use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful, refused};
 use crate::intent::frozen::fetch_intent;
-
-/// Returns the call that the effector has staged, with the marks that a journal of this feature level accepts. Fails if
-/// the call needs a rule that such a journal cannot enforce.
-pub(super) fn marked(staged: &CallV1, run: Run, feature_level: u64) -> Result<CallV1, Failure> {
-    let rule = staged.repeat_rule();
-    // The first two arms return the call. The other arms name the feature that the journal lacks.
-    let missing_feature = match (&rule, run) {
-        _ if feature_level >= TEAM_LEVEL => return Ok(staged.with_repeats(&rule, run == Run::Again)),
-        (RepeatRule::Unstated | RepeatRule::Repeatable, Run::First) => return Ok(staged.without_marks()),
-        (RepeatRule::Once { .. }, _) => format!("`once_within` in the definition of {}", staged.action),
-        (_, Run::Again) => "a request for a second run".to_owned(),
-    };
-    let text = format!("{missing_feature} needs feature level {TEAM_LEVEL}, and the journal has level {feature_level}");
-    Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("ask an operator to run redlatch raise-level"))
-}
 
 /// Handles a call, `asked`, that the journal has refused as a repeat. Returns the intent and event id of the earlier
 /// call, if that call is identical, belongs to the caller, and is still open. Otherwise returns the refusal, together
@@ -77,25 +60,4 @@ async fn earlier(
         return None;
     }
     Some((digest, intent, current_report(client, digest).await.ok()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use redlatch_types::Digest;
-
-    use super::*;
-
-    #[test]
-    fn below_its_level_a_rule_is_refused_and_never_dropped() {
-        let action = "refund".parse().unwrap();
-        let plain = CallV1 { action, definition_digest: Digest::ZERO, arguments: Vec::new(), inputs: Vec::new() };
-        let once = plain.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, false);
-        let repeatable = plain.with_repeats(&RepeatRule::Repeatable, false);
-        assert_eq!(marked(&repeatable, Run::First, TEAM_LEVEL - 1), Ok(plain.clone()));
-        for (call, run) in [(&once, Run::First), (&plain, Run::Again)] {
-            assert_eq!(marked(call, run, TEAM_LEVEL - 1).unwrap_err().refusal, Some(Refusal::FeatureLevel));
-            let sent = marked(call, run, TEAM_LEVEL).unwrap();
-            assert_eq!((sent.repeat_rule(), sent.is_again()), (call.repeat_rule(), run == Run::Again));
-        }
-    }
 }

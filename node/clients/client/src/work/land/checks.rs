@@ -11,7 +11,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
-use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::limits::CHECKS_OPEN_PER_SUBJECT_MAX;
 use redlatch_types::records::{
     BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, RequestEndV1, Text,
 };
@@ -86,11 +86,7 @@ pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Opt
         return Err(Failure::usage(format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
             .hint("redlatch constitution lists the checks"));
     }
-    if plan.creates_ref() && rules.feature_level >= CHECK_LEVEL {
-        base(caller, plan, &required).await
-    } else {
-        Ok(None)
-    }
+    if plan.creates_ref() { base(caller, plan, &required).await } else { Ok(None) }
 }
 
 /// The protected branch from which a new branch starts. The journal must know its head, and all `required` checks must

@@ -27,9 +27,10 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Fetches the current rules, and finds the client's subject in them.
+    /// Fetches the current rules, and finds the client's subject in them. Fails if the organism is held.
     pub(super) async fn new(client: Client) -> Result<Caller, Failure> {
         let (signer, rules) = client.signer().await?;
+        rules.check_not_held()?;
         Ok(Caller { client, signer, rules })
     }
 

@@ -74,7 +74,7 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
 /// The subject's live intents, as one node lists them.
 async fn own_intents(caller: &Caller) -> Vec<(IntentDigest, v1::LiveIntent)> {
     let Caller { client, signer, .. } = caller;
-    let (listed, _) = client.ask(async |time_left| client.nodes.all_intents(time_left).await).await.unwrap_or_default();
+    let listed = client.ask(async |time_left| client.nodes.all_intents(time_left).await).await.unwrap_or_default();
     let of_subject = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
     of_subject.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
 }

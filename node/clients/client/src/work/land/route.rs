@@ -5,7 +5,6 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::SubjectId;
-use redlatch_types::limits::QUEUE_LEVEL;
 use redlatch_types::records::GitRef;
 
 use super::plan::{Caller, Origin, Plan};
@@ -66,10 +65,6 @@ pub(super) async fn carrier(
     let needs_queue = allowed == AllowedRoutes::Queued || arguments.method.is_some();
     let without_queue = |obstacle: Failure| if needs_queue { Err(obstacle) } else { Ok(None) };
     let needs = "--detach, --merge and --squash need the landing queue";
-    if rules.feature_level < QUEUE_LEVEL {
-        let obstacle = Failure::usage(format!("{needs}, which needs feature level {QUEUE_LEVEL}"));
-        return without_queue(obstacle.hint("an operator runs redlatch raise-level"));
-    }
     if !rules.constitution.protects(branch) {
         let obstacle = Failure::usage(format!("{needs}, which has only protected refs"));
         return without_queue(obstacle.hint(format!("use git push for {}", branch.reference)));

@@ -9,13 +9,12 @@
 use std::collections::BTreeSet;
 
 use redlatch_proto::v1;
+use redlatch_types::SubjectId;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{AccessV1, BriefV1, ContractV1, StepTermsV1};
-use redlatch_types::{Refusal, SubjectId};
 
 use super::brief::StepFile;
-use super::hints::{because, join};
+use super::hints::join;
 use super::terms::Defaults;
 use crate::failure::Failure;
 use crate::progress::Reporter;
@@ -34,16 +33,9 @@ impl StepFile {
             has_fetch_tools: self.fetch_tools,
             ..proposed.map(|it| it.terms.access.clone()).unwrap_or_default()
         };
-        match defaults {
-            Defaults::Announced(rules, crew) if rules.feature_level >= USAGE_LEVEL => {
-                terms.access.confined = announcing(terms, crew, |it| it.is_confined);
-                terms.access.priced = announcing(terms, crew, |it| it.is_priced);
-            }
-            Defaults::Announced(..) if !terms.access.is_empty() => {
-                let cause = format!("hosts and fetch_tools need feature level {USAGE_LEVEL}");
-                return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
-            }
-            Defaults::Announced(..) | Defaults::Proposed(_) => {}
+        if let Defaults::Announced(_, crew) = defaults {
+            terms.access.confined = announcing(terms, crew, |it| it.is_confined);
+            terms.access.priced = announcing(terms, crew, |it| it.is_priced);
         }
         // With priced services, an attempt reserves only the `cost` that the brief sets. The usual default, an equal
         // share of the budget for each attempt, would leave nothing for the calls of those services.
@@ -124,8 +116,7 @@ mod tests {
 
     #[test]
     fn a_person_reads_which_services_the_hosts_and_the_budget_do_not_bind() {
-        let (mut rules, mut crew) = organism();
-        rules.feature_level = USAGE_LEVEL;
+        let (rules, mut crew) = organism();
         let zed = crew[0].announcement.as_mut().unwrap();
         (zed.is_confined, zed.is_priced) = (true, true);
         let file = "goal = 'g'\nbudget = 50\n[[steps]]\nwork = 'w'\nhosts = ['Registry.example:443']";
@@ -140,9 +131,5 @@ mod tests {
         assert_eq!(terms.work_optional.as_ref().unwrap().cost, 0);
         assert_eq!(brief_with(file, Defaults::Proposed(&brief.steps)).unwrap(), brief);
         assert!(check_budget(&BriefV1 { budget: 0, ..brief }, &Reporter::default()).is_err());
-
-        rules.feature_level -= 1;
-        let refused = brief_with(file, Defaults::Announced(&rules, &crew)).unwrap_err();
-        assert_eq!(refused.refusal, Some(Refusal::FeatureLevel));
     }
 }

@@ -158,7 +158,6 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
             "`agent` cannot be an executor or a runner, and no reviewer or chair may judge its own work"
         }
         Refusal::CheckMissing => "persons have changed the checks meanwhile: run the command again",
-        Refusal::FeatureLevel => "this organism has no missions yet: update all nodes, then run redlatch raise-level",
         Refusal::StaleHead => "another mission was proposed meanwhile: run the command again",
         _ => return None,
     };

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
-use redlatch_types::limits::RUN_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, ManifestV1, MissionActV1, MissionCommandV1,
     ProofMethod, ReadinessV1, StepPhase,
@@ -98,6 +97,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     let readiness = file.readiness()?;
     let attempt = Attempt::new(client, arguments.event_id, arguments.content()).await?;
     let rules = client.in_force().await?;
+    rules.check_not_held()?;
     let brief = completed(&file, &attempt, arguments.renew, &rules).await?;
     let answered = |mission, head, result, next| Answered {
         answer: changed(mission, head, result, Some(attempt.request.event)),
@@ -162,11 +162,6 @@ async fn completed(
     let caller = Caller { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
     if !file.has_terms() {
         return file.brief(&caller, Defaults::Announced(rules, &[]));
-    }
-    if rules.feature_level < RUN_LEVEL {
-        let level = rules.feature_level;
-        let cause = format!("work, panel and deadline need feature level {RUN_LEVEL}, and the organism has {level}");
-        return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
     }
     let default_place = caller.places.first().map(Name::as_str);
     let file = file.with_branches(|place| client.default_branch(rules, place.or(default_place)));

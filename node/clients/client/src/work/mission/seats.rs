@@ -4,14 +4,13 @@
 //! reviewer, fills the seat. The brief can say which capabilities the service needs, and give it an instruction. It can
 //! also require that the workers prove their readiness before the mission opens.
 
-use redlatch_types::limits::USAGE_LEVEL;
 use redlatch_types::records::{ContractV1, SeatRole, SeatTermsV1, StepTermsV1};
-use redlatch_types::{MissionNumber, Name, Refusal, SubjectId};
+use redlatch_types::{MissionNumber, Name, SubjectId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 
 use super::brief::{StepFile, names, one_line, text};
-use super::hints::{because, join};
+use super::hints::join;
 use super::terms::Defaults;
 use crate::failure::Failure;
 
@@ -94,7 +93,7 @@ impl StepFile {
     /// Adds the seats, the setup command and the required workers to `terms`, which must already list the step's
     /// services.
     ///
-    /// From `USAGE_LEVEL` on, the workers are *required* to prove their readiness if the step names them or has a
+    /// The workers are *required* to prove their readiness if the step names them or has a
     /// `setup`. When a mission is renewed, they are required exactly if the `proposed` step required its workers.
     pub(super) fn add_seats(
         &self,
@@ -119,14 +118,7 @@ impl StepFile {
         terms.seats.retain(|it| !it.capabilities.is_empty() || !it.instruction.as_str().is_empty());
         terms.setup_optional = self.setup.as_deref().map(|it| one_line("setup", it)).transpose()?;
         let must_prove = match defaults {
-            Defaults::Announced(rules, _) if rules.feature_level >= USAGE_LEVEL => {
-                !self.workers.is_empty() || self.setup.is_some()
-            }
-            Defaults::Announced(..) if terms.has_seats() => {
-                let cause = format!("setup, instructions and needs for other roles need feature level {USAGE_LEVEL}");
-                return Err(because(Refusal::FeatureLevel, &cause).hint("redlatch upgrade check shows the next step"));
-            }
-            Defaults::Announced(..) => false,
+            Defaults::Announced(..) => !self.workers.is_empty() || self.setup.is_some(),
             Defaults::Proposed(_) => proposed.is_some_and(|it| !it.terms.required_workers.is_empty()),
         };
         if must_prove && let Some(work) = &terms.work_optional {
@@ -176,9 +168,8 @@ mod tests {
     use super::*;
 
     /// The terms that a person reads, or the refusal.
-    fn shown(keys: &str, level: u64) -> String {
-        let (mut rules, crew) = organism();
-        rules.feature_level = level;
+    fn shown(keys: &str) -> String {
+        let (rules, crew) = organism();
         let file = format!("goal = 'g'\n[[steps]]\nwork = 'w'\n{keys}");
         let brief = match brief_with(&file, Defaults::Announced(&rules, &crew)) {
             Ok(brief) => brief,
@@ -204,15 +195,8 @@ mod tests {
             ("workers = ['ada']", "must be ready: ada"),
             ("setup = 'make tools'", "setup command: make tools; must be ready: zed, ada"),
         ] {
-            let shown = shown(keys, USAGE_LEVEL);
+            let shown = shown(keys);
             assert!(shown.contains(expected), "{keys}: {shown}");
         }
-    }
-
-    #[test]
-    fn an_earlier_level_has_no_seats() {
-        let named = shown("workers = ['ada']", USAGE_LEVEL - 1);
-        assert!(named.starts_with("worker: ada") && !named.contains("must be ready"), "{named}");
-        assert!(shown("setup = 'make tools'", USAGE_LEVEL - 1).contains("need feature level 10"));
     }
 }

@@ -100,7 +100,7 @@ impl Situation<'_> {
         let id = MissionNumber(self.summary.mission).id();
         let is_red = matches!(self.summary.stopped_by.as_str(), "red_latched" | "frozen");
         let undecided = self.details.intent.as_ref().filter(|it| it.waits_for_persons() && !is_red);
-        let deciders = undecided.map(|it| self.deciders(it)).unwrap_or_default();
+        let deciders = undecided.map(|it| it.awaited.clone()).unwrap_or_default();
         let (text, command) = match (self.summary.next.as_str(), undecided) {
             // Persons can answer even during a stop, so their question comes before the RED.
             (next @ ("confirm" | "judge"), _) => {
@@ -141,24 +141,6 @@ impl Situation<'_> {
             (_, Some(stall)) => format!("{who} to answer, because {}{amount}", runs::stall_words(stall).0),
             (_, None) => format!("{who} to judge {}{amount}", self.position()),
         }
-    }
-
-    /// The persons who may decide the intent, and have not answered yet.
-    fn deciders(&self, intent: &LiveIntent) -> Vec<String> {
-        if let Some(awaited) = &intent.awaited {
-            return awaited.clone();
-        }
-        let proposer = self.rules.subjects.iter().find(|it| it.subject_id.as_str() == intent.proposer);
-        let keys = self.rules.human_keys.iter().filter(|key| {
-            self.rules.is_usable(key)
-                && key.scopes.iter().any(|it| it.word() == intent.action)
-                && proposer.is_none_or(|it| *it.person() != key.subject_id)
-        });
-        let mut able = Vec::from_iter(keys.map(|it| it.subject_id.to_string()));
-        able.retain(|it| !intent.approvers.contains(it) && !intent.decliners.contains(it));
-        able.sort();
-        able.dedup();
-        able
     }
 
     /// Who must do what, if the mission does not wait for a person's confirmation or judgement.

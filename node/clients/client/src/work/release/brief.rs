@@ -11,7 +11,7 @@ use redlatch_base::config::{self, ConfigError, Sources};
 use redlatch_journal::evidence::percent;
 use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::endpoint;
-use redlatch_types::limits::{CASES_MAX, RELEASE_BUILD_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::CASES_MAX;
 use redlatch_types::records::{
     BadRelease, GateMetricV1, GitRef, MetricSpecV1, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text,
 };
@@ -159,16 +159,6 @@ impl Gate {
                 .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
         })
     }
-}
-
-/// Refuses a gate with a corpus if the feature level is too low for it. The journal would refuse it too, but without
-/// naming the cause.
-fn check_specs(terms: &ReleaseTermsV1, rules: &InForce) -> Result<(), Failure> {
-    if terms.has_specs_known_at(rules.feature_level) {
-        return Ok(());
-    }
-    let text = format!("a release gate with a corpus needs feature level {TEAM_LEVEL}");
-    Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"))
 }
 
 /// Chooses among the `known` names: the `given` one if the file has the key, or else the only known name. Fails if the
@@ -330,11 +320,6 @@ impl Brief {
             build_optional: None,
             threats: Vec::new(),
         })?;
-        if terms.is_of_build_level() && rules.feature_level < RELEASE_BUILD_LEVEL {
-            let text = format!("builders, threats and metrics need feature level {RELEASE_BUILD_LEVEL}");
-            return Err(Failure::of_refusal(Refusal::FeatureLevel, text).hint("an operator runs redlatch raise-level"));
-        }
-        check_specs(&terms, rules)?;
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
             Some(other) => {
                 Err(Failure::usage(format!("runners: {other} is no enrolled runner of {}", terms.branch.repository)))

@@ -86,7 +86,7 @@ impl<'a> Standing<'a> {
     ) -> Result<Standing<'a>, Failure> {
         let intent = fetch_intent(client, digest).await?;
         let mut report = client.intent(digest).await?;
-        let (listed, _) = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
+        let listed = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
         let spent_by = context.history.read().index.action(&digest).and_then(|it| it.spent_by);
         // No leaf names a spent review until its request ends, so the report cannot tell that the review is spent. The

@@ -11,7 +11,6 @@ use std::time::Duration;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{AskerV1, LandingMethod, PullRequestV1, Text};
 use redlatch_types::{Bytes, Refusal};
 use serde_json::Value;
@@ -230,7 +229,7 @@ impl Round<'_> {
         let Some(method) = methods.choose(self.gated.brings_merge(&change)?) else {
             return Ok(Err(Denial::NoMethod));
         };
-        if self.feature_level >= TEAM_LEVEL && method != LandingMethod::Rebase {
+        if method != LandingMethod::Rebase {
             let commits = self.gated.commits_of(&change).await?;
             let squashed = (method == LandingMethod::Squash).then_some(&commits[..]);
             let message = Sources { kind: self.api.config.kind, settings, pull: answer, squashed }.message();

@@ -9,7 +9,7 @@ use redlatch_link::nodes::Submitted;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{INTENT_TTL_MS_MAX, SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{ActionPayload, AuthorityVariant, ContentsV1, ProposalV1};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
@@ -210,18 +210,16 @@ impl<'a> Proposer<'a> {
     }
 
     /// Marks the proposal for persons, unless a grant covers it or persons decide it anyway.
-    fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) -> Result<(), Failure> {
+    fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) {
         let rules = &self.caller.rules;
         let subject = &self.caller.signer.subject.subject_id;
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
             self.caller.client.reporter().detail("a grant reaches this landing, so --ask changes nothing");
         } else if self.caller.variant(proposal) != Some(AuthorityVariant::Human) {
-            rules.check_admission_level("--ask")?;
             proposal.applicable_grant_id = None;
             proposal.asks_persons_optional = Some(true);
         }
-        Ok(())
     }
 
     /// Lists what the landing adds to its base, for the intent. A new branch without a base is compared with the
@@ -242,9 +240,6 @@ impl<'a> Proposer<'a> {
             Some(original) => git.rebased_contents(commit, original, base.as_ref(), None)?,
             None => git.contents(commit, base.as_ref())?,
         };
-        if self.caller.rules.feature_level < TEAM_LEVEL {
-            return Ok(contents);
-        }
         let owner_rules = self.caller.rules.constitution.path_rules(&land.resource.repository);
         let contents =
             git.list_owned(contents, &owner_rules, land.base_commit(self.checked.base.as_ref()), &land.new)?;
@@ -267,16 +262,14 @@ impl<'a> Proposer<'a> {
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request_optional = plan.pull_request.clone();
-        if rules.feature_level >= SCOPE_LEVEL {
-            proposal.contents_optional = Some(Box::new(self.contents()?));
-        }
+        proposal.contents_optional = Some(Box::new(self.contents()?));
         let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
         let pause = grant.and_then(|it| rules.canary_pause(it, now));
         if let Some(pause) = &pause {
             client.reporter().notice(format!("persons decide: {pause}"));
         }
         if plan.arguments.ask || pause.is_some() {
-            self.ask_persons(&mut proposal, now)?;
+            self.ask_persons(&mut proposal, now);
         }
         let owning = rules.constitution.rules_owning(&proposal.payload, proposal.contents_optional.as_deref());
         for rule in &owning {
