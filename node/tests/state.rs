@@ -16,7 +16,7 @@ use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::{DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
+use redlatch_types::limits::{DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX};
 use redlatch_types::records::{
     AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, RunPhase, ScopeState, StatusV1,
     Text, WithdrawalV1,
@@ -208,6 +208,7 @@ fn waits_for_time_only_while_an_intent_is_live() {
 
 /// Ticks at each deadline of the next two days, and returns them. A tick just before a deadline must change nothing.
 fn pass_deadlines(world: &mut World) -> Vec<u64> {
+    world.sends_pulses = false;
     let (end, mut deadlines) = (world.now() + 2 * DAY_MS, Vec::new());
     loop {
         let mut expected = world.state.authority.clone();
@@ -233,7 +234,7 @@ fn pass_deadlines(world: &mut World) -> Vec<u64> {
 
 #[test]
 fn a_tick_is_due_at_each_deadline_of_an_action() {
-    let mut world = World::with_proven_stop_path(SCOPE_LEVEL);
+    let mut world = World::new();
     world.land(MAIN, 1, 2);
     let unclaimed = world.freeze_landing(MAIN, 2, 3);
     world.commit(unclaimed);
@@ -257,7 +258,7 @@ fn a_tick_is_due_at_each_deadline_of_a_run() {
 
 #[test]
 fn a_tick_is_always_due_between_decision_and_commit() {
-    let mut world = World::with_proven_stop_path(SCOPE_LEVEL);
+    let mut world = World::new();
     let intent = world.freeze_landing(MAIN, 1, 2);
     assert!(!is_tick_due(&world.state.authority, world.now()));
     world.authorize(intent);
@@ -267,7 +268,7 @@ fn a_tick_is_always_due_between_decision_and_commit() {
 /// The list of live intents shows the latest freeze first, and who has approved so far.
 #[test]
 fn lists_live_intents_with_their_recorded_approvals() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let landing = world.freeze_landing(MAIN, 1, 2);
     world.tick(world.now() + 1_000);
     let revocation = world::revoke(&world, "other");
@@ -327,7 +328,8 @@ fn many_moved_refs_hide_no_other_drift() {
 /// Below the feature level at which the journal records approvals, the leader knows them.
 #[test]
 fn lists_approvals_that_only_the_node_keeps() {
-    let (world, intent) = world::world_awaiting_approval();
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
+    let intent = world.freeze_revocation("other");
     let kept = |digest: &IntentDigest| {
         assert_eq!(*digest, intent);
         BTreeSet::from([world::id("alice")])

@@ -113,8 +113,8 @@ fn a_removed_transaction_needs_no_step() {
 }
 
 #[test]
-fn enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
-    let mut world = World::new();
+fn below_level_7_enough_valid_approvals_start_a_decision_and_forged_ones_are_refused() {
+    let mut world = World::at_level(limits::APPROVAL_LEVEL - 1);
     let change = world.amendment(|next| next.human_approvals_required = 2);
     world.make_change(change);
     let digest = world.freeze_revocation("other");

@@ -25,7 +25,7 @@ async fn advice(client: &mut Client, intent: &SovereignActionIntentV1, receipt: 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_build_that_the_boot_policy_refuses_neither_advises_nor_votes() {
-    let mut quorum = Quorum::of(Journal::refusing_builds(redlatch_types::limits::PROOF_LEVEL - 1)).await;
+    let mut quorum = Quorum::of(Journal::refusing_builds()).await;
     quorum.start("v1").await.unwrap();
     let mut client = quorum.client(Role::Node, "n1", "v1");
     for refusal in [

@@ -5,7 +5,6 @@ use redlatch_ballot::records::BootRecordV1;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_base::Role;
 use redlatch_base::key_value::{Store, StoreError, Table, Writer};
-use redlatch_journal::registry::BOOT_LEVEL;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_service::store::SimDisk;
@@ -97,8 +96,7 @@ async fn a_known_vote_key_on_an_empty_disk_never_votes() {
 /// An attacker who rolls back one disk may roll back the others too. Then only the journal remembers the boot.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_journal_detects_a_rollback_that_all_peers_have_forgotten() {
-    let mut quorum = Quorum::at_level(BOOT_LEVEL).await;
-    quorum.make_key().await;
+    let mut quorum = Quorum::with_key().await;
     let earlier = quorum.disks["v1"].syncs();
     quorum.stop("v1").await;
     quorum.start("v1").await.unwrap();
@@ -125,8 +123,7 @@ async fn the_journal_detects_a_rollback_that_all_peers_have_forgotten() {
 /// proof.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unproven_reply_of_a_node_neither_enables_nor_stops_a_verifier() {
-    let mut quorum = Quorum::at_level(BOOT_LEVEL).await;
-    quorum.make_key().await;
+    let mut quorum = Quorum::with_key().await;
     quorum.stop("v1").await;
     let (intent, receipt) = quorum.journal.freeze(1);
     for lie in [Ok(Accepted::BootCounted(2)), Err(Refusal::RolledBack)] {

@@ -2,8 +2,7 @@
 
 use redlatch_fakes::cluster::Cluster;
 use redlatch_journal::authority::Governance;
-use redlatch_journal::development::genesis_at;
-use redlatch_journal::evolve;
+use redlatch_journal::{development, evolve};
 use redlatch_kit::history::{self, History, Signer};
 use redlatch_kit::sentinel::policy;
 use redlatch_kit::{START, World, id, key, numbered_parties};
@@ -25,15 +24,13 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// From [`redlatch_journal::registry::PROOF_LEVEL`] on, decisions need a proven stop path, which these tests do not
-    /// have.
-    pub(crate) fn at_level(feature_level: u64) -> Journal {
-        Journal::of(genesis_at(numbered_parties(), feature_level))
+    pub(crate) fn new() -> Journal {
+        Journal::of(development::genesis(numbered_parties()))
     }
 
     /// A journal whose boot policy refuses every build, because the roster lists no build.
-    pub(crate) fn refusing_builds(feature_level: u64) -> Journal {
-        let mut genesis = genesis_at(numbered_parties(), feature_level);
+    pub(crate) fn refusing_builds() -> Journal {
+        let mut genesis = development::genesis(numbered_parties());
         genesis.kernel.verified_boot_policy_digest = builds::BootPolicy::Refuse.digest();
         genesis.constitution.safety_kernel_digest = genesis.kernel.digest();
         genesis.grants.clear();

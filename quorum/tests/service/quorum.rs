@@ -16,7 +16,6 @@ use redlatch_base::transport::Dialer;
 use redlatch_base::world::JoinHandle;
 use redlatch_base::{PeerIdentity, Role, client_type, world};
 use redlatch_fakes::certificates::Identities;
-use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::diagnostics::{Readiness, Registry};
@@ -151,12 +150,7 @@ fn free_address() -> SocketAddr {
 impl Quorum {
     /// Starts three nodes and no verifier.
     pub(crate) async fn new() -> Quorum {
-        Quorum::at_level(PROOF_LEVEL - 1).await
-    }
-
-    /// Like [`Quorum::new`], at another feature level.
-    pub(crate) async fn at_level(feature_level: u64) -> Quorum {
-        Quorum::of(Journal::at_level(feature_level)).await
+        Quorum::of(Journal::new()).await
     }
 
     /// Like [`Quorum::new`], with this journal.

@@ -7,6 +7,7 @@
 use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -20,7 +21,7 @@ fn list_of(names: &[&str]) -> Bytes {
 
 /// A world whose roster pins the list `first` for the sentinel.
 fn world_with_builds(feature_level: u64, first: &Bytes) -> World {
-    let mut world = World::with_proven_stop_path(feature_level);
+    let mut world = World::at_level(feature_level);
     let governance = world.governance_mut();
     governance.roster.sentinel.builds_digest = Digest::of(&first.0);
     world
@@ -52,7 +53,7 @@ fn adding_pins(world: &World, builds: Vec<AddedPinV1>, policies: Vec<AddedPinV1>
 #[test]
 fn an_act_that_only_adds_builds_freezes_nothing() {
     let lists = [&["a"][..], &["a", "b"], &["a", "b", "c"]].map(list_of);
-    let mut world = world_with_builds(APPROVAL_LEVEL, &lists[0]);
+    let mut world = world_with_builds(LATEST_LEVEL, &lists[0]);
     let before = world.governance();
     for (number, pair) in (1..).zip(lists.windows(2)) {
         let command = sealed_root_act(&world, &adding(&world, &pair[0], &pair[1]), ROOT);
@@ -75,7 +76,7 @@ fn an_act_that_only_adds_builds_freezes_nothing() {
 #[test]
 fn a_change_that_was_prepared_before_builds_were_added_commits() {
     let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
-    let mut world = world_with_builds(APPROVAL_LEVEL, &first);
+    let mut world = world_with_builds(LATEST_LEVEL, &first);
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let prepared = world.prepare(landing);
     let act = sealed_root_act(&world, &adding(&world, &first, &second), ROOT);
@@ -86,7 +87,7 @@ fn a_change_that_was_prepared_before_builds_were_added_commits() {
 #[test]
 pub(super) fn an_act_that_adds_builds_drops_none() {
     let first = list_of(&["a", "b"]);
-    let mut world = world_with_builds(APPROVAL_LEVEL, &first);
+    let mut world = world_with_builds(LATEST_LEVEL, &first);
     let not_a_list = Bytes(b"any build".to_vec());
     for later in [list_of(&["a", "c", "d"]), first.clone(), not_a_list] {
         let act = sealed_root_act(&world, &adding(&world, &first, &later), ROOT);
@@ -97,7 +98,7 @@ pub(super) fn an_act_that_adds_builds_drops_none() {
 #[test]
 fn an_act_that_adds_builds_changes_nothing_else() {
     let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
-    let mut world = world_with_builds(APPROVAL_LEVEL, &first);
+    let mut world = world_with_builds(LATEST_LEVEL, &first);
     type Change = fn(&mut RootActV1);
     let changes: [(&str, Change); 9] = [
         ("an earlier list that is not pinned", |a| {
@@ -158,7 +159,7 @@ fn policy_of(allowed: &[&str]) -> Bytes {
 
 /// A world whose roster pins the policy `first` for the sentinel.
 fn world_with_policy(feature_level: u64, first: &Bytes) -> World {
-    let mut world = World::with_proven_stop_path(feature_level);
+    let mut world = World::at_level(feature_level);
     let governance = world.governance_mut();
     governance.roster.sentinel.policy_digest = Digest::of(&first.0);
     world
@@ -167,7 +168,7 @@ fn world_with_policy(feature_level: u64, first: &Bytes) -> World {
 #[test]
 fn an_act_that_only_adds_repositories_freezes_nothing() {
     let policies = [&["a", "b"][..], &["a", "b", "c"], &["a", "b", "c", "d"]].map(policy_of);
-    let mut world = world_with_policy(APPROVAL_LEVEL, &policies[0]);
+    let mut world = world_with_policy(LATEST_LEVEL, &policies[0]);
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let prepared = world.prepare(landing);
     let before = world.governance();
@@ -189,7 +190,7 @@ fn an_act_that_only_adds_repositories_freezes_nothing() {
 #[test]
 pub(super) fn an_act_that_adds_repositories_keeps_every_rule() {
     let first = policy_of(&["a", "b"]);
-    let mut world = world_with_policy(APPROVAL_LEVEL, &first);
+    let mut world = world_with_policy(LATEST_LEVEL, &first);
     let mut other_rule = policy_of(&["a", "b", "c"]);
     other_rule.0.extend(b"evidence_min = 0\n");
     let no_policy = Bytes(b"any policy".to_vec());
@@ -203,7 +204,7 @@ pub(super) fn an_act_that_adds_repositories_keeps_every_rule() {
 #[test]
 fn refuses_added_policies_that_are_not_pinned_or_below_their_feature_level() {
     let (first, second) = (policy_of(&["a", "b"]), policy_of(&["a", "b", "c"]));
-    let mut world = world_with_policy(APPROVAL_LEVEL, &first);
+    let mut world = world_with_policy(LATEST_LEVEL, &first);
     let act = adding_pins(&world, Vec::new(), longer(&first, &second));
     let mut of_actuator = act.clone();
     of_actuator.added_policies[0].party = id("actuator");

@@ -1,4 +1,4 @@
-//! Feature level 9: admissions, added repositories, joinings, renewed and restored grants, and
+//! Admissions, added repositories, joinings, renewed and restored grants, and
 //! landings for which the proposer asks persons.
 
 use redlatch_journal::decide::roster_after_step;
@@ -6,7 +6,7 @@ use redlatch_journal::registry::{ADMISSION_LEVEL, MISSION_LEVEL};
 use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{DAY_MS, SCOPE_LEVEL};
+use redlatch_types::limits::{DAY_MS, LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -15,10 +15,6 @@ use super::world::*;
 const MAIN: &str = "refs/heads/main";
 /// The key of the newcomer.
 const SAM: u8 = 201;
-
-fn world() -> World {
-    World::with_proven_stop_path(ADMISSION_LEVEL)
-}
 
 fn subject_change(change: SubjectPayload) -> ActionPayload {
     ActionPayload::SubjectChange(Box::new(change))
@@ -114,7 +110,7 @@ fn refused_landing(world: &mut World, reference: &str) -> Refusal {
 
 #[test]
 fn one_decision_admits_an_agent_with_a_first_grant_of_at_most_a1() {
-    let mut world = world();
+    let mut world = World::new();
     let higher = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.max_tier = Tier::A2));
     assert_eq!(world.refused_change(higher), Refusal::KernelFloor);
     let for_another = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.subject_id = id("other")));
@@ -127,7 +123,7 @@ fn one_decision_admits_an_agent_with_a_first_grant_of_at_most_a1() {
 
 #[test]
 pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
-    let mut world = world();
+    let mut world = World::new();
     let other_key = admit(&world, |it| it.subject.public_key = key(SAM + 1).public_key());
     let other_kind = admit(&world, |it| (it.subject.actor_kind, it.grant_optional) = (ActorKind::Operator, None));
     let other_tls_key =
@@ -140,7 +136,7 @@ pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
 
 #[test]
 fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
-    let mut world = world();
+    let mut world = World::new();
     world.make_change(admit(&world, |_| ()));
     let (sam, end) = (world.governance().subjects[&id("sam")].clone(), world.now() + 2 * DAY_MS);
     let later = |key_number| admission("agent", "sam", &[key(key_number).public_key()], end);
@@ -157,7 +153,7 @@ fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
 
 #[test]
 fn no_grant_replaces_the_key_of_an_admitted_subject() {
-    let mut world = world();
+    let mut world = World::new();
     world.make_change(admit(&world, |_| ()));
     let rotation = subject_change(SubjectPayload::Rotate(new_subject("sam", SAM + 1)));
     let proposal = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
@@ -168,7 +164,7 @@ fn no_grant_replaces_the_key_of_an_admitted_subject() {
 #[test]
 fn a_red_on_a_part_of_an_admission_covers_the_whole() {
     for scope in [RedScope::ActionClass(ActionClass::GrantChange), RedScope::Subject(id("sam"))] {
-        let mut world = world();
+        let mut world = World::new();
         stop(&mut world, &scope);
         let intent = world.freeze_change(admit(&world, |_| ()));
         assert_eq!(refused_decision(&mut world, intent), Refusal::Frozen, "{scope}");
@@ -197,10 +193,10 @@ fn web_with_rules(world: &World, change: fn(&mut ConstitutionV1)) -> ActionPaylo
 
 #[test]
 fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
-    let mut earlier = World::with_runner(SCOPE_LEVEL - 1);
+    let mut earlier = World::with_runner_at(SCOPE_LEVEL - 1);
     assert_eq!(earlier.refused_change(web_with_rules(&earlier, |_| ())), Refusal::FeatureLevel);
 
-    let mut world = World::with_runner(SCOPE_LEVEL);
+    let mut world = World::with_runner();
     let change = web_with_rules(&world, |_| ());
     let shown = terms_of(&change);
     for name in ["protected refs", "check", "an approval holds on a later head in"] {
@@ -217,7 +213,7 @@ fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
 
 #[test]
 fn the_rules_of_a_new_repository_keep_the_floors_and_hide_no_other_change() {
-    let mut world = World::with_runner(SCOPE_LEVEL);
+    let mut world = World::with_runner();
     world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
     let changes: [fn(&mut ConstitutionV1); 5] = [
         |it| it.checks[0].command = Text::lossy("true"),
@@ -234,7 +230,7 @@ fn the_rules_of_a_new_repository_keep_the_floors_and_hide_no_other_change() {
 
 #[test]
 fn the_rules_of_a_new_repository_need_a_key_for_amendments() {
-    let mut world = World::with_runner(SCOPE_LEVEL);
+    let mut world = World::with_runner();
     let mut partial_key = human_key("bob", 70);
     partial_key.scopes.retain(|it| *it != ActionClass::ConstitutionAmend);
     world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(partial_key))));
@@ -253,7 +249,7 @@ fn the_rules_of_a_new_repository_need_a_key_for_amendments() {
 
 #[test]
 fn one_decision_adds_a_repository_with_its_gate_and_its_users() {
-    let (mut world, added) = (world(), web());
+    let (mut world, added) = (World::new(), web());
     let mut with_wider_gate = added.clone();
     with_wider_gate.gate.scopes.insert(0, id("repo"));
     let add = |it| subject_change(SubjectPayload::AddRepository(Box::new(it)));
@@ -267,10 +263,10 @@ fn one_decision_adds_a_repository_with_its_gate_and_its_users() {
 
 #[test]
 fn a_red_on_a_repository_stops_only_that_one() {
-    let mut world = world();
+    let mut world = World::new();
     stop(&mut world, &RedScope::Repository(id("web")));
     world.land(MAIN, NO_COMMIT, 1);
-    let mut world = self::world();
+    let mut world = self::World::new();
     stop(&mut world, &RedScope::Repository(id("repo")));
     assert_eq!(refused_landing(&mut world, MAIN), Refusal::Frozen);
     world.make_change(reset(&[1]));
@@ -279,14 +275,14 @@ fn a_red_on_a_repository_stops_only_that_one() {
 
 #[test]
 fn scopes_change_without_a_new_key() {
-    let mut world = world();
+    let mut world = World::new();
     world.make_change(subject_change(SubjectPayload::Rescope(id("agent"), vec![id("web")])));
     assert_eq!(world.governance().subjects[&id("agent")].scopes, [id("web")]);
 }
 
 #[test]
 pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
-    let mut world = world();
+    let mut world = World::new();
     let joining = JoiningV1 { replaces_optional: Some(NodeId(2)) };
     let node = RosterNode { joining_optional: Some(joining), ..fourth_node() };
     world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
@@ -306,7 +302,7 @@ pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
 
 #[test]
 fn a_stop_of_everything_halts_a_joining() {
-    let mut world = world();
+    let mut world = World::new();
     let node = RosterNode { joining_optional: Some(JoiningV1 { replaces_optional: None }), ..fourth_node() };
     world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
     stop(&mut world, &RedScope::Everything);
@@ -316,8 +312,8 @@ fn a_stop_of_everything_halts_a_joining() {
 
 #[test]
 fn an_activation_ends_the_waiting_intents_at_once() {
-    for (level, ends) in [(ADMISSION_LEVEL, true), (MISSION_LEVEL, false)] {
-        let mut world = World::with_proven_stop_path(level);
+    for (level, ends) in [(LATEST_LEVEL, true), (ADMISSION_LEVEL, true), (MISSION_LEVEL, false)] {
+        let mut world = World::at_level(level);
         let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
         world.make_change(revoke(&world, "other"));
         let is_voided = world.events.iter().any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting));
@@ -327,7 +323,7 @@ fn an_activation_ends_the_waiting_intents_at_once() {
 
 #[test]
 fn a_renewal_gives_a_new_budget_and_a_limit_for_each_day() {
-    let mut world = world();
+    let mut world = World::new();
     world.land(MAIN, NO_COMMIT, 1);
     world.make_change(grant_change(GrantPayload::Renew(renewal(&world, 2, Some(1)))));
     assert_eq!(grant_of(&world, "agent").budget, 3);
@@ -335,14 +331,13 @@ fn a_renewal_gives_a_new_budget_and_a_limit_for_each_day() {
         world.land(today, NO_COMMIT, 1);
         assert_eq!(refused_landing(&mut world, too_many), Refusal::BudgetExceeded);
         world.tick(world.now() + DAY_MS);
-        world.ok(world.pulse(world.now()));
     }
     assert_eq!(refused_landing(&mut world, "refs/heads/e"), Refusal::BudgetExceeded);
 }
 
 #[test]
 fn a_renewal_needs_data_and_another_proposer_than_its_subject() {
-    let mut world = world();
+    let mut world = World::new();
     let renew = |it| grant_change(GrantPayload::Renew(it));
     let without_data = RenewalPayload { dataset_digest: Digest::ZERO, ..renewal(&world, 5, None) };
     assert_eq!(world.refused_change(renew(without_data)), Refusal::KernelFloor);
@@ -355,7 +350,7 @@ fn a_renewal_needs_data_and_another_proposer_than_its_subject() {
 
 #[test]
 fn a_person_does_not_approve_the_renewal_of_their_own_client() {
-    let mut world = world();
+    let mut world = World::new();
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
     agent.expect("enrolled").person_optional = Some(id("alice"));
     let intent = world.freeze_change(grant_change(GrantPayload::Renew(renewal(&world, 5, None))));
@@ -366,7 +361,7 @@ fn a_person_does_not_approve_the_renewal_of_their_own_client() {
 
 #[test]
 pub(super) fn restores_a_grant_to_at_most_what_a_reset_has_taken() {
-    let mut world = world();
+    let mut world = World::new();
     world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A2)));
     assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor, "a demotion stays");
     stop(&mut world, &RedScope::Everything);
@@ -382,7 +377,7 @@ pub(super) fn restores_a_grant_to_at_most_what_a_reset_has_taken() {
 
 #[test]
 pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
-    let mut world = world();
+    let mut world = World::new();
     let asked = ask(&mut world, MAIN);
     assert_eq!(world.refused(asked), Refusal::WrongVariant);
     world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A1)));
@@ -399,7 +394,7 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
 
 #[test]
 fn level_8_has_none_of_this() {
-    let mut world = World::with_proven_stop_path(MISSION_LEVEL);
+    let mut world = World::at_level(MISSION_LEVEL);
     let renew = grant_change(GrantPayload::Renew(renewal(&world, 5, None)));
     let mut commands = vec![ask(&mut world, MAIN), RawCommand::AdvanceRoster(Box::new(world.governance().roster))];
     for change in [admit(&world, |_| ()), renew, restoration(&world, Tier::A3)] {

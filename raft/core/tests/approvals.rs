@@ -4,6 +4,7 @@
 use redlatch_journal::development::{WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -50,11 +51,10 @@ fn refuses_an_approval_signed_with_another_key() {
         ("Alice signs and names an unknown key", OWNER, human_key("alice", stranger).id()),
     ] {
         let approval = approval_signed_by(&world, challenge, signer, key_id);
-        let command = world.human_authorization(digest, vec![approval]);
-        assert_eq!(world.refused(command), Refusal::BadAssertion, "{case}");
+        assert_eq!(world.refused(record(&approval)), Refusal::BadAssertion, "{case}");
     }
     let approval = approval_signed_by(&world, challenge, OWNER, alices_key.id());
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     world.ok(command);
 }
 
@@ -64,7 +64,7 @@ fn m1_i12_refuses_an_approver_who_was_excluded_after_the_challenge() {
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = record(&approval);
     let before = world.state.clone();
     let governance = world.governance_mut();
     let identity = governance.subjects.get_mut(&id("alice")).expect("must be enrolled");
@@ -81,8 +81,9 @@ fn m1_i12_refuses_an_approver_who_was_excluded_after_the_challenge() {
 }
 
 #[test]
-fn refuses_approvals_that_are_unsorted_or_repeated() {
-    let (mut world, digest) = world_awaiting_approval();
+fn below_level_7_refuses_approvals_that_are_unsorted_or_repeated() {
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
+    let digest = world.freeze_revocation("other");
     let (mut alice, mut bob) = (alice(), bob());
     let [one, other] = [&alice, &bob].map(|person| world.challenge(digest, person));
     let mut approvals = vec![world.approve(one, &mut alice), world.approve(other, &mut bob)];
@@ -118,7 +119,7 @@ fn bounds_the_open_challenges_of_an_intent() {
     world.challenge(other, &alice);
     // The decision releases the challenges of the first intent only.
     let approval = world.approve(first, &mut alice);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     world.ok(command);
     assert_eq!(world.state.authority.challenges.len(), 1);
     assert!(matches!(
@@ -165,11 +166,10 @@ fn refuses_flags_or_a_counter_that_differ_from_the_signed_ones() {
     for change in changes {
         let mut other = approval.clone();
         change(&mut other);
-        let command = world.human_authorization(digest, vec![other]);
-        assert_eq!(world.refused(command), Refusal::BadAssertion);
+        assert_eq!(world.refused(record(&other)), Refusal::BadAssertion);
     }
     let Accepted::Authorized(_) = ({
-        let command = world.human_authorization(digest, vec![approval]);
+        let command = world.decision_by(digest, vec![approval]);
         world.ok(command)
     }) else {
         panic!("the intent must be decided");
@@ -197,7 +197,7 @@ fn a_decision_lists_its_approvers_by_name() {
         let [one, two] = [&alice, &bob].map(|person| world.challenge(digest, person));
         let approvals = [world.approve(one, &mut alice), world.approve(two, &mut bob)];
         let digests: Vec<_> = approvals.iter().map(HumanApprovalV1::digest).collect();
-        let command = world.human_authorization(digest, approvals.to_vec());
+        let command = world.decision_by(digest, approvals.to_vec());
         world.ok(command);
         let Some(redlatch_types::event::Event::Authorized(body)) = world.events.last() else {
             panic!("the intent must be decided");

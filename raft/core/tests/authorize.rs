@@ -63,13 +63,7 @@ pub(super) fn needs_three_approvals_from_three_failure_domains() {
 pub(super) fn m1_l1_refuses_approvals_from_two_failure_domains() {
     let mut parties = parties();
     parties.verifiers[1].failure_domain = id("east");
-    let mut world = World::before_genesis();
-    let level = development_genesis().feature_level;
-    let record = redlatch_journal::development::genesis_at(parties, level);
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    let confirmations = world.key_confirmations(|_, _| {});
-    world.ok(RawCommand::ActivateQuorumKey(confirmations));
+    let mut world = World::founded_by(&redlatch_journal::development::genesis(parties));
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
     assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientIndependence);
@@ -324,11 +318,7 @@ fn m1_i25_a_human_gated_intent_is_not_decided_by_the_quorum() {
         grant.autonomy_epoch = AutonomyEpoch(1);
     }
     record.activations[0].grants_digest = grants_digest(record.grants.iter());
-    let mut world = World::before_genesis();
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    let confirmations = world.key_confirmations(|_, _| {});
-    world.ok(RawCommand::ActivateQuorumKey(confirmations));
+    let mut world = World::founded_by(&record);
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
     assert_eq!(world.refused(authorize(authorization)), Refusal::WrongVariant);

@@ -1,4 +1,4 @@
-//! Feature level 9: blocks.
+//! Blocks.
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
@@ -226,7 +226,7 @@ pub(crate) fn only_persons_change_blocks_and_each_must_be_valid() {
 
 #[test]
 fn below_their_level_blocks_leave_no_leaf() {
-    let mut world = World::with_runner(MISSION_LEVEL);
+    let mut world = World::with_runner_at(MISSION_LEVEL);
     for change in [ratify(|_| {}), archive(), world.amendment(|it| it.blocks = vec![block()])] {
         let command = world.freeze_command(AGENT, "agent", &world.change(change));
         let outcome = world.apply(command);

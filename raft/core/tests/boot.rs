@@ -4,7 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_journal::registry::{BOOT_LEVEL, FEATURE_LEVEL};
+use redlatch_journal::registry::BOOT_LEVEL;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -20,7 +20,7 @@ fn tick_one_second(world: &mut World) {
 
 #[test]
 pub(super) fn refuses_a_boot_number_that_was_counted_before() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::new();
     for (generation, boot) in [(1, "first"), (2, "second"), (5, "fifth")] {
         let claim = world.boot(FIRST_VERIFIER_KEY, generation, boot);
         assert_eq!(world.ok(claim), Accepted::BootCounted(generation));
@@ -34,7 +34,7 @@ pub(super) fn refuses_a_boot_number_that_was_counted_before() {
 
 #[test]
 fn a_repeated_boot_claim_is_accepted_without_a_new_leaf() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::new();
     let claim = world.boot(FIRST_VERIFIER_KEY, 3, "third");
     let first = world.ok(claim.clone());
     let leaves = world.leaves.len();
@@ -46,7 +46,7 @@ fn a_repeated_boot_claim_is_accepted_without_a_new_leaf() {
 
 #[test]
 fn accepts_one_boot_for_each_verifier_and_tick() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::new();
     let (first, second) = (world.boot(FIRST_VERIFIER_KEY, 1, "1"), world.boot(FIRST_VERIFIER_KEY, 2, "2"));
     world.ok(first);
     assert_eq!(world.refused(second.clone()), Refusal::TooEarly);
@@ -56,7 +56,7 @@ fn accepts_one_boot_for_each_verifier_and_tick() {
 
 #[test]
 fn refuses_boots_of_other_parties_and_below_the_feature_level() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::new();
     // Another verifier, a node and the sentinel sign a claim in the name of the first verifier.
     for signer in [VERIFIERS[1].1, node_key(1), SENTINEL] {
         let claim = world.boot(signer, 1, "first");
@@ -69,9 +69,7 @@ fn refuses_boots_of_other_parties_and_below_the_feature_level() {
 
 #[test]
 fn a_replaced_verifier_starts_its_boot_count_again() {
-    let mut world = World::at_level(FEATURE_LEVEL);
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
+    let mut world = World::new();
     let old = world.boot(FIRST_VERIFIER_KEY, 9, "ninth");
     world.ok(old.clone());
     let mut verifiers = world.governance().roster.verifiers;

@@ -217,12 +217,7 @@ fn counts_each_action_once_against_its_own_grant() {
             grant.budget = budget;
         }
         record.activations[1].grants_digest = grants_digest(record.grants.iter());
-        let mut world = World::before_genesis();
-        world.ok(seal_genesis(&record));
-        world.tick(START + 1_000);
-        let confirmations = world.key_confirmations(|_, _| {});
-        world.ok(RawCommand::ActivateQuorumKey(confirmations));
-        world
+        World::founded_by(&record)
     };
     let mut world = with_budget(1);
     let one = world.freeze_landing(MAIN, NO_COMMIT, 7);

@@ -1,4 +1,4 @@
-//! Feature level 9: the brain's served paths, and the brain as a subject.
+//! The brain's served paths, and the brain as a subject.
 
 use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
@@ -25,7 +25,7 @@ fn enrolment(actor_kind: ActorKind) -> ActionPayload {
 
 #[test]
 fn only_a_decision_of_persons_widens_the_served_paths() {
-    let mut world = World::with_proven_stop_path(BRAIN_LEVEL);
+    let mut world = World::new();
     let serves = |world: &World, path| {
         let constitution = world.governance().constitution;
         constitution.served_in(&id("repo")).is_some_and(|it| it.matcher()(path))
@@ -57,7 +57,7 @@ fn only_a_decision_of_persons_widens_the_served_paths() {
 
 #[test]
 fn refuses_served_paths_that_are_invalid_or_too_many() {
-    let mut world = World::with_proven_stop_path(BRAIN_LEVEL);
+    let mut world = World::new();
     let long = "a".repeat(1_024);
     for all in [
         vec![served("repo", &["../a"])],
@@ -76,7 +76,7 @@ fn refuses_served_paths_that_are_invalid_or_too_many() {
 #[test]
 fn a_brain_cannot_propose_what_an_agent_with_its_scopes_can() {
     for (kind, refusal) in [(ActorKind::Agent, None), (ActorKind::Brain, Some(Refusal::Unauthorized))] {
-        let mut world = World::with_proven_stop_path(BRAIN_LEVEL);
+        let mut world = World::new();
         world.make_change(enrolment(kind));
         let proposal = world.change(serving(&world, vec![served("repo", &["**"])]));
         let command = world.freeze_command(BRAIN, "brain", &proposal);
@@ -86,7 +86,7 @@ fn a_brain_cannot_propose_what_an_agent_with_its_scopes_can() {
 
 #[test]
 fn below_their_level_served_paths_and_brains_leave_no_leaf() {
-    let mut world = World::with_proven_stop_path(BRAIN_LEVEL - 1);
+    let mut world = World::at_level(BRAIN_LEVEL - 1);
     let changes = [serving(&world, vec![served("repo", &["src"])]), enrolment(ActorKind::Brain)];
     let mut commands = Vec::from(changes.map(|it| world.freeze_command(GOVERNOR, "governor", &world.change(it))));
     let payload = world.change(world.amendment(|_| {})).to_canonical();
@@ -102,8 +102,7 @@ fn below_their_level_served_paths_and_brains_leave_no_leaf() {
 #[test]
 fn a_genesis_has_a_brain_only_from_its_level_on() {
     for (level, is_accepted) in [(BRAIN_LEVEL - 1, false), (BRAIN_LEVEL, true)] {
-        let mut genesis = development_genesis();
-        genesis.feature_level = level;
+        let mut genesis = redlatch_journal::development::genesis_at(parties(), level);
         genesis.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Brain, ..new_subject("brain", BRAIN) });
         genesis.subjects.sort_by_key(|it| it.subject_id.clone());
         let reply = World::before_genesis().apply(seal_genesis(&genesis)).reply;

@@ -1,4 +1,4 @@
-//! Feature level 9: guarded calls, and reserved resources.
+//! Guarded calls, and reserved resources.
 
 pub(super) mod repeats;
 
@@ -44,7 +44,7 @@ fn scope(prefix: &str) -> ResourceScope {
 
 #[test]
 fn persons_decide_a_call_unless_a_grant_names_its_resource_and_it_is_not_reserved() {
-    let mut world = World::with_proven_stop_path(CALL_LEVEL);
+    let mut world = World::new();
     let id = world.grant("agent");
     let grant = &mut world.governance_mut().grants.get_mut(&id).expect("a grant").grant;
     (grant.action_classes, grant.risk_domains) = (vec![ActionClass::ExternalEffect], vec![RiskClass::Medium]);
@@ -66,7 +66,7 @@ fn persons_decide_a_call_unless_a_grant_names_its_resource_and_it_is_not_reserve
 
 #[test]
 fn refuses_a_call_with_another_head_or_a_name_that_could_mislead() {
-    let mut world = World::with_proven_stop_path(CALL_LEVEL);
+    let mut world = World::new();
     let changes: [fn(&mut CallV1); 3] = [
         |it| it.arguments[1].name = Text::lossy("a"),
         |it| it.arguments[1].name = Text::lossy("b = 2, c"),
@@ -86,7 +86,7 @@ fn refuses_a_call_with_another_head_or_a_name_that_could_mislead() {
 
 #[test]
 fn below_their_level_calls_leave_no_leaf() {
-    let mut world = World::with_proven_stop_path(MISSION_LEVEL);
+    let mut world = World::at_level(MISSION_LEVEL);
     let reserving = world.change(world.amendment(|it| it.reserved_resources = vec![scope("calls/")]));
     let mut commands = Vec::from(
         [proposal(&world, call("calls/a"), None), reserving].map(|it| world.freeze_command(AGENT, "agent", &it)),

@@ -1,4 +1,4 @@
-//! Feature level 9: named checks.
+//! Named checks.
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
@@ -204,7 +204,7 @@ fn only_persons_change_the_checks_and_each_must_be_valid() {
 
 #[test]
 fn below_their_level_checks_leave_no_leaf() {
-    let mut world = World::with_runner(MISSION_LEVEL);
+    let mut world = World::with_runner_at(MISSION_LEVEL);
     let amendment = world.change(world.amendment(|it| it.checks = vec![unit_check()]));
     let waiver = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 1) };
     for command in [

@@ -13,12 +13,11 @@ use redlatch_types::*;
 use super::world::*;
 
 fn trial() -> GenesisV1 {
-    genesis_at(parties(), ONE_SERVER_LEVEL)
+    development_genesis()
 }
 
 fn founded(genesis: GenesisV1, allowance: Allowance) -> World {
     let mut world = World::founded_by(&on_one_server(genesis, &[allowance]));
-    world.ok(world.pulse(world.now()));
     world
 }
 
@@ -36,7 +35,6 @@ fn allow_agents(world: &mut World, is_allowed: bool) {
     act.kernel.set_allowance(Allowance::AgentsAlone, is_allowed);
     assert_eq!(root_act_text(&act).contains("never act alone"), !is_allowed);
     world.ok(sealed_root_act(world, &act, ROOT));
-    world.ok(world.pulse(world.now()));
     world.make_change(reset(&[act.number]));
 }
 
@@ -153,7 +151,7 @@ fn a_growth_keeps_the_track_record() {
 
 #[test]
 fn separate_servers_keep_their_floors() {
-    let mut world = World::at_level(ONE_SERVER_LEVEL);
+    let mut world = World::new();
     let mut marked = next_root_act(&world);
     marked.kernel.set_one_server(&[Allowance::AgentsAlone]);
     marked.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id(ONE_SERVER_DOMAIN));

@@ -9,22 +9,29 @@ use super::world::*;
 use redlatch_journal::IndexKey;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
+use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
+
+/// Builds a history at a feature level.
+type History = fn(u64) -> World;
+
+/// The histories, each with its name and the lowest feature level at which it runs.
+pub(super) const HISTORIES: [(&str, u64, History); 8] = [
+    ("full", APPROVAL_LEVEL - 1, full_history),
+    ("governed", APPROVAL_LEVEL, governed_history),
+    ("mission", MISSION_LEVEL, mission_history),
+    ("admission", ADMISSION_LEVEL, admission_history),
+    ("check", CHECK_LEVEL, check_history),
+    ("drift", FORGE_LEVEL, drift_history),
+    ("evidence", EVIDENCE_LEVEL, evidence_history),
+    ("queue", QUEUE_LEVEL, super::queue::queue_history),
+];
 
 /// The first leaf of each kind, by its name.
 fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for world in [
-        full_history(),
-        governed_history(),
-        mission_history(),
-        admission_history(),
-        check_history(),
-        drift_history(),
-        evidence_history(),
-        super::queue::queue_history(),
-    ] {
+    for world in HISTORIES.map(|(_, _, history)| history(LATEST_LEVEL)) {
         for (event, leaf) in world.events.iter().zip(&world.leaves) {
             found.entry(event.word()).or_insert_with(|| leaf.clone());
         }
@@ -36,7 +43,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
 #[test]
 fn the_history_holds_every_kind_of_leaf_and_command() {
     assert_eq!(leaves().len(), 54, "kinds of events");
-    let worlds = [full_history(), governed_history()];
+    let worlds = [full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)];
     let entries = worlds.iter().flat_map(|world| world.entries.iter().flatten());
     let commands: BTreeSet<u8> = entries.map(|c| command_kind(c)).collect();
     assert_eq!(commands, (1..=29).collect(), "kinds of commands");
@@ -52,11 +59,30 @@ fn command_kind(command: &[u8]) -> u8 {
 #[test]
 fn frozen_bytes_of_every_leaf() {
     let mut listed = String::new();
-    for (name, leaf) in leaves() {
-        listed += &format!("{name} {} {}\n", leaf.len(), Digest::of(&leaf));
+    let mut names = Vec::new();
+    for stored in include_str!("frozen/leaves.hex").lines() {
+        let event = Event::from_canonical(&hex::decode(stored).unwrap()).expect("a stored leaf must stay readable");
+        let leaf = event.to_canonical();
+        listed += &format!("{} {} {}\n", event.word(), leaf.len(), Digest::of(&leaf));
+        names.push(event.word());
     }
-    let frozen = include_str!("frozen/leaves.txt");
-    assert_eq!(listed, frozen, "the wire format changed: raise the feature level, keep the old decoder, then refreeze");
+    assert_eq!(listed, include_str!("frozen/leaves.txt"), "a stored leaf must keep its bytes");
+    assert_eq!(names, Vec::from_iter(leaves().into_keys()), "add a sample of each new kind of leaf");
+}
+
+/// A replay decides every old leaf again, so the rules of a released feature level never change.
+#[test]
+fn every_feature_level_writes_its_frozen_histories() {
+    let mut listed = String::new();
+    for (name, lowest_level, history) in HISTORIES {
+        for level in lowest_level..=LATEST_LEVEL {
+            let world = history(level);
+            assert_replays(&world);
+            let kept = world.state.kept();
+            listed += &format!("{name} {level} {} {}\n", kept.size, kept.root);
+        }
+    }
+    assert!(listed == include_str!("frozen/histories.txt"), "only a new level may add lines. They are now:\n{listed}");
 }
 
 /// A changed byte is refused or gives another value. So no value has two encodings.
@@ -146,4 +172,25 @@ fn an_index_key_is_encoded_as_its_tag_and_its_identifiers() {
     for ((key, rest), tag) in keys.into_iter().zip(1u8..) {
         assert_eq!(key.to_bytes(), [vec![tag], rest].concat(), "{key:?}");
     }
+}
+// TEMP
+#[test]
+fn temp_dump() {
+    let mut found = BTreeMap::new();
+    for world in [
+        full_history(4),
+        old_governed(),
+        mission_history(8),
+        admission_history(9),
+        check_history(9),
+        drift_history(9),
+        evidence_history(9),
+        super::queue::old_queue(),
+    ] {
+        for (event, leaf) in world.events.iter().zip(&world.leaves) {
+            found.entry(event.word()).or_insert_with(|| leaf.clone());
+        }
+    }
+    std::fs::write("/tmp/wt/kit.leaves.hex", found.values().map(|it| hex::encode(it) + "\n").collect::<String>())
+        .unwrap();
 }

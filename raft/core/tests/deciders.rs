@@ -138,7 +138,7 @@ fn enrol_client_with_key(world: &mut World) -> Person {
 
 #[test]
 fn counts_no_client_of_a_person_as_an_approver() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let laptop = enrol_client_with_key(&mut world);
     world.make_change(revocation("bob"));
     // Builds of this level count the client as a second person.
@@ -155,7 +155,7 @@ fn counts_no_client_of_a_person_as_an_approver() {
 
 #[test]
 fn refuses_a_feature_level_at_which_too_few_persons_could_decide() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     enrol_client_with_key(&mut world);
     world.make_change(revocation("bob"));
     let two_approvals = world.amendment(|c| c.human_approvals_required = 2);
@@ -182,14 +182,14 @@ fn add_persons(world: &mut World, numbers: std::ops::RangeInclusive<u8>) {
 fn requires_no_more_approvals_than_the_journal_records() {
     let most = limits::APPROVALS_PER_INTENT_MAX as u64;
     let requiring = |world: &World, count| world.amendment(|c| c.human_approvals_required = count);
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     add_persons(&mut world, 130..=149);
     let change = requiring(&world, most + 1);
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
     let change = requiring(&world, most);
     world.freeze_change(change);
     // Earlier builds accept it.
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     add_persons(&mut world, 130..=149);
     let change = requiring(&world, most + 1);
     world.freeze_change(change);
@@ -229,7 +229,7 @@ fn m1_l13_persons_can_replace_an_expired_constitution() {
     let mut bob = bob();
     let challenge = world.challenge(digest, &bob);
     let approval = world.approve(challenge, &mut bob);
-    let decided = world.human_authorization(digest, vec![approval]);
+    let decided = world.decision_by(digest, vec![approval]);
     assert_eq!(world.refused(decided), Refusal::Expired);
     let next = world.amendment(|c| c.expires_at_optional = None);
     world.make_change(next);

@@ -1,4 +1,4 @@
-//! Feature level 10: work that a person has declined never lands without persons.
+//! Work that a person has declined never lands without persons.
 
 use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::summary;
@@ -49,12 +49,6 @@ fn decline_on_main(
     intent
 }
 
-fn world() -> World {
-    let mut world = World::with_check();
-    world.raise_level(SCOPE_LEVEL);
-    world
-}
-
 /// Freezes a proposal. Returns why persons decide it, or `None` if it lands alone.
 fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation> {
     let digest = world.freeze_as("agent", proposal).unwrap();
@@ -66,11 +60,10 @@ fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation>
 
 #[test]
 pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
-    let mut world = world();
+    let mut world = World::with_check();
     let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
     // The intent ends before the second person answers.
     world.tick(world.intent(declined).expires_at);
-    world.ok(world.pulse(world.now()));
     assert!(!world.state.authority.intents.contains_key(&declined));
     let cut = ContentsV1 { ancestors_optional: None, ..*contents(102, &[]) };
     for (commit, contents, expected) in [
@@ -91,7 +84,7 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
 
 #[test]
 fn persons_read_who_has_declined_and_can_still_land_the_commit() {
-    let mut world = world();
+    let mut world = World::with_check();
     let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
     let again = world.freeze_as("agent", &landing(&world, 2, Some(contents(101, &[])))).unwrap();
     let line = format!("DECLINED before: bob has declined a commit with the same files (intent {declined})\n");
@@ -101,7 +94,7 @@ fn persons_read_who_has_declined_and_can_still_land_the_commit() {
 
 #[test]
 pub(super) fn a_decline_stops_the_same_work_in_an_open_intent() {
-    let (mut world, mut bob) = (world(), bob());
+    let (mut world, mut bob) = (World::with_check(), bob());
     decline_on_main(&mut world, &mut bob, 1, Some(contents(101, &[])));
     let same = world.freeze_as("agent", &landing(&world, 2, Some(contents(102, &[])))).unwrap();
     let unrelated = world.freeze_as("agent", &landing(&world, 4, Some(contents(104, &[])))).unwrap();
@@ -114,7 +107,6 @@ pub(super) fn a_decline_stops_the_same_work_in_an_open_intent() {
 #[test]
 pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
     let mut world = World::with_crew();
-    world.raise_level(SCOPE_LEVEL);
     world.start_mission(brief_with_step(work_contract(|_| {})));
     let attempt = |world: &mut World, is_redefined: bool| {
         world.run_until(RunPhase::Gate);
@@ -143,7 +135,7 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
 
 #[test]
 fn refuses_contents_that_are_too_long_or_no_object_ids() {
-    let mut world = world();
+    let mut world = World::with_check();
     let long = contents(101, &[3; 2 * ContentsV1::ANCESTORS_MAX + 1]);
     let short = ContentsV1 { tree: Bytes(vec![1]), ancestors_optional: None, rebased_from_optional: None };
     for (contents, refusal) in [(long, Refusal::LimitExceeded), (Box::new(short), Refusal::UnlandableCandidate)] {
@@ -154,7 +146,7 @@ fn refuses_contents_that_are_too_long_or_no_object_ids() {
 
 #[test]
 fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
-    let mut world = World::with_check();
+    let mut world = World::with_check_at(SCOPE_LEVEL - 1);
     decline_on_main(&mut world, &mut bob(), 1, None);
     let (again, leaves) = (landing(&world, 1, None), world.leaves.len());
     let listed = landing(&world, 1, Some(contents(101, &[])));
@@ -165,7 +157,7 @@ fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
 
 #[test]
 fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
-    let mut world = world();
+    let mut world = World::with_check();
     let of_relay = GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) };
     world.ok(world.gate_report(&of_relay, GATE));
     let rebased = ContentsV1 { rebased_from_optional: Some(Bytes(vec![7; 20])), ..*contents(101, &[]) };

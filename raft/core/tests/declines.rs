@@ -9,10 +9,6 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn world() -> World {
-    World::with_proven_stop_path(APPROVAL_LEVEL)
-}
-
 fn record_decline(decline: &HumanDeclineV1) -> RawCommand {
     RawCommand::RecordDecline(Box::new(decline.clone()))
 }
@@ -35,7 +31,7 @@ fn declined(intent: IntentDigest, person: &str) -> Event {
 
 #[test]
 pub(super) fn the_last_answer_of_a_person_counts() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let intent = world.freeze_revocation("other");
     approve(&mut world, intent, &mut alice);
@@ -55,7 +51,7 @@ pub(super) fn the_last_answer_of_a_person_counts() {
 
 #[test]
 pub(super) fn an_intent_ends_once_too_few_persons_remain() {
-    let mut world = world();
+    let mut world = World::new();
     let (mut alice, mut bob) = (alice(), bob());
     let intent = world.freeze_revocation("other");
     let command = decline(&mut world, intent, &mut bob);
@@ -81,7 +77,7 @@ pub(super) fn an_intent_ends_once_too_few_persons_remain() {
 
 #[test]
 fn one_decline_ends_an_intent_that_needs_every_person() {
-    let mut world = world();
+    let mut world = World::new();
     let change = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(change);
     let intent = world.freeze_revocation("other");
@@ -93,7 +89,7 @@ fn one_decline_ends_an_intent_that_needs_every_person() {
 /// Alice has proposed the change, so only Bob could approve it.
 #[test]
 fn persons_who_may_not_decide_do_not_keep_an_intent_open() {
-    let mut world = world();
+    let mut world = World::new();
     let change = revoke(&world, "other");
     let proposal = world.change(change);
     let command = world.freeze_command(OWNER, "alice", &proposal);
@@ -105,7 +101,7 @@ fn persons_who_may_not_decide_do_not_keep_an_intent_open() {
 
 #[test]
 pub(super) fn an_approval_is_no_decline_and_a_decline_no_approval() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
@@ -122,7 +118,7 @@ pub(super) fn an_approval_is_no_decline_and_a_decline_no_approval() {
 
 #[test]
 fn refuses_a_decline_with_another_persons_key_or_an_unknown_one() {
-    let mut world = world();
+    let mut world = World::new();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice());
     let unknown = Person { name: "alice", client_key: 99, authenticator: authenticator(99) };
@@ -135,7 +131,7 @@ fn refuses_a_decline_with_another_persons_key_or_an_unknown_one() {
 /// The organism has many persons, and as many of them have declined as the journal records.
 #[test]
 fn declines_keep_out_no_approval() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
@@ -157,7 +153,7 @@ fn declines_keep_out_no_approval() {
 
 #[test]
 fn refuses_declines_below_the_feature_level() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let intent = world.freeze_revocation("other");
     let command = decline(&mut world, intent, &mut alice());
     let leaves = world.leaves.len();

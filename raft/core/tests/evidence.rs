@@ -1,4 +1,4 @@
-//! Feature level 9: the evidence rule for grants, modes and releases.
+//! The evidence rule for grants, modes and releases.
 //!
 //! A test is `pub(crate)` if `planted.rs` runs it again with a planted bug.
 
@@ -33,7 +33,11 @@ type Change<T> = fn(&mut T);
 
 /// The agent is at A1, and its measured cases meet the spec.
 fn measured() -> (World, Vec<IntentDigest>) {
-    let mut world = World::with_rule(|_| {});
+    measured_at(LATEST_LEVEL)
+}
+
+fn measured_at(level: u64) -> (World, Vec<IntentDigest>) {
+    let mut world = World::with_rule_at(level, |_| {});
     let cases = world.land_cases(1..=3);
     world.measure("agent");
     (world, cases)
@@ -41,7 +45,11 @@ fn measured() -> (World, Vec<IntentDigest>) {
 
 /// The agent has just earned A3.
 fn earned() -> (World, Vec<IntentDigest>) {
-    let (mut world, cases) = measured();
+    earned_at(LATEST_LEVEL)
+}
+
+fn earned_at(level: u64) -> (World, Vec<IntentDigest>) {
+    let (mut world, cases) = measured_at(level);
     for tier in [Tier::A2, Tier::A3] {
         world.make_change(world.promotion_to(tier));
     }

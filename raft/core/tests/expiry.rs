@@ -103,8 +103,7 @@ fn m1_i14_refuses_expired_records_that_are_still_in_the_state() {
     let approval = world.approve(challenge, &mut alice);
     let stored = world.state.authority.challenges.get_mut(&challenge);
     stored.expect("the challenge must be open").expires_at = now;
-    let command = world.human_authorization(digest, vec![approval]);
-    assert_eq!(world.refused(command), Refusal::Expired);
+    assert_eq!(world.refused(record(&approval)), Refusal::Expired);
 }
 
 #[test]
@@ -301,7 +300,7 @@ fn each_stop_condition_suffices_alone() {
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     assert_eq!(world.refused(command), Refusal::Frozen);
 }
 

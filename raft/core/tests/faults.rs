@@ -69,7 +69,7 @@ fn refuses_an_approval_of_another_text() {
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let command = world.human_authorization(digest, vec![approval.clone()]);
+    let command = record(&approval);
     let honest = world.state.clone();
     // The screen showed another text.
     let stored = world.state.authority.challenges.get_mut(&challenge);
@@ -77,13 +77,14 @@ fn refuses_an_approval_of_another_text() {
     screen_text.push(b' ');
     assert_eq!(world.refused(command.clone()), Refusal::BadAssertion);
     // Any change gives another intent, and this approval does not count for it.
-    world.state = honest.clone();
+    world.state = honest;
     let change = revoke(&world, "agent");
     let other = world.freeze_change(change);
     assert_ne!(other, digest);
-    let reused = world.human_authorization(other, vec![approval.clone()]);
-    assert_eq!(world.refused(reused), Refusal::CandidateMismatch);
-    world.state = honest;
+    assert_eq!(world.ok(command), Accepted::ApprovalRecorded(digest));
+    let reused = world.human_authorization(other, Vec::new());
+    assert_eq!(world.refused(reused), Refusal::InsufficientQuorum);
+    let command = world.human_authorization(digest, Vec::new());
     world.ok(command);
 }
 
@@ -100,14 +101,14 @@ fn an_approval_is_void_after_a_change_of_epoch_policy_or_mode() {
                 let key = g.human_keys.values_mut().find(|k| k.key.subject_id == id("alice"));
                 key.expect("must be enrolled").key.revoked_at_optional = Some(START);
             },
-            Refusal::ApproverExcluded,
+            Refusal::InsufficientQuorum,
         ),
     ];
     let (mut world, digest) = world_awaiting_approval();
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     let honest = world.state.clone();
     for (at, (change, expected)) in changes.into_iter().enumerate() {
         world.state = honest.clone();
@@ -129,14 +130,12 @@ fn the_approver_is_the_owner_of_the_signing_key() {
     let as_her = HumanApprovalV1 { key_id: hers.id(), ..as_himself.clone() };
     let with_her_key = HumanApprovalV1 { public_key: hers.public_key, ..as_her.clone() };
     for approval in [as_himself, as_her, with_her_key] {
-        let command = world.human_authorization(digest, vec![approval]);
-        assert_eq!(world.refused(command), Refusal::BadAssertion);
+        assert_eq!(world.refused(record(&approval)), Refusal::BadAssertion);
     }
     let honest = world.approve(challenge, &mut alice);
     let renamed = HumanApprovalV1 { key_id: his.id(), ..honest.clone() };
-    let command = world.human_authorization(digest, vec![renamed]);
-    assert_eq!(world.refused(command), Refusal::BadAssertion);
-    let command = world.human_authorization(digest, vec![honest]);
+    assert_eq!(world.refused(record(&renamed)), Refusal::BadAssertion);
+    let command = world.decision_by(digest, vec![honest]);
     world.ok(command);
     let Some(Event::Authorized(body)) = world.events.last() else {
         panic!("the intent must be decided");
@@ -270,10 +269,9 @@ fn a_challenge_expires_at_its_exact_millisecond() {
     let end = world.now() + limits::CHALLENGE_TTL_MS;
     let before = world.state.clone();
     world.tick(end - 1);
-    let last = world.human_authorization(digest, vec![approval.clone()]);
+    let last = world.decision_by(digest, vec![approval.clone()]);
     world.ok(last);
     world.state = before;
     world.tick(end);
-    let late = world.human_authorization(digest, vec![approval]);
-    assert_eq!(world.refused(late), Refusal::UnknownChallenge);
+    assert_eq!(world.refused(record(&approval)), Refusal::UnknownChallenge);
 }

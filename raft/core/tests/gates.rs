@@ -1,4 +1,4 @@
-//! Feature level 9: reports of gates, tags, the plan `revert`, and the adoption of a head.
+//! Reports of gates, tags, the plan `revert`, and the adoption of a head.
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::*;
@@ -7,10 +7,6 @@ use redlatch_types::*;
 
 use super::rollback::stop_and_undo;
 use super::world::*;
-
-fn world() -> World {
-    World::with_proven_stop_path(FORGE_LEVEL)
-}
 
 fn of_relay() -> GateReportV1 {
     GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) }
@@ -34,7 +30,7 @@ fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> P
 
 #[test]
 fn only_the_gate_of_a_repository_reports_and_no_report_is_replayed() {
-    let (mut world, first) = (world(), of_relay());
+    let (mut world, first) = (World::new(), of_relay());
     assert_eq!(world.refused(world.gate_report(&first, AGENT)), Refusal::Unauthorized);
     assert_eq!(world.refused(world.gate_report(&GateReportV1::first(id("other")), GATE)), Refusal::Unauthorized);
     world.ok(world.gate_report(&first, GATE));
@@ -47,7 +43,7 @@ fn only_the_gate_of_a_repository_reports_and_no_report_is_replayed() {
 
 #[test]
 pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
-    let mut world = world();
+    let mut world = World::new();
     for (reference, old, plan, expected) in [
         ("refs/tags/v1", NO_COMMIT, RollbackPlan::FreezeRef, Ok(())),
         ("refs/tags/v2", 7, RollbackPlan::FreezeRef, Err(Refusal::UnlandableCandidate)),
@@ -61,7 +57,7 @@ pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
 
 #[test]
 fn an_intent_has_only_a_plan_that_its_gate_can_carry_out() {
-    let mut world = world();
+    let mut world = World::new();
     let [back, revert] =
         [RollbackPlan::MoveRefBack, RollbackPlan::Revert].map(|it| landing(&world, MAIN, NO_COMMIT, it));
     assert_eq!(frozen(&mut world, &revert), Err(Refusal::NotSupported));
@@ -72,7 +68,7 @@ fn an_intent_has_only_a_plan_that_its_gate_can_carry_out() {
 
 #[test]
 fn reverts_leave_the_journal_at_the_new_commit() {
-    let mut world = world();
+    let mut world = World::new();
     world.land(MAIN, NO_COMMIT, 6);
     world.ok(world.gate_report(&of_relay(), GATE));
     let intents = [7, 8].map(|new| {
@@ -97,7 +93,7 @@ fn reverts_leave_the_journal_at_the_new_commit() {
 
 #[test]
 pub(crate) fn an_adoption_names_both_heads_and_waits_for_open_claims() {
-    let mut world = world();
+    let mut world = World::new();
     let adoption = |world: &World, old, new| ActionPayload::AdoptHead(world.moved(MAIN, old, new));
     world.land(MAIN, NO_COMMIT, 7);
     assert_eq!(world.refused_change(adoption(&world, 6, 9)), Refusal::StaleHead);
@@ -113,7 +109,7 @@ pub(crate) fn an_adoption_names_both_heads_and_waits_for_open_claims() {
 
 #[test]
 fn an_adoption_waits_for_the_reset_of_a_red() {
-    let mut world = world();
+    let mut world = World::new();
     world.land(MAIN, NO_COMMIT, 7);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("agent")));
     let latch = world.latch(red);
@@ -126,7 +122,7 @@ fn an_adoption_waits_for_the_reset_of_a_red() {
 
 #[test]
 fn persons_decide_which_refs_are_protected() {
-    let mut world = world();
+    let mut world = World::new();
     let protection =
         ProtectionV1 { repository: id("repo"), ref_prefixes: vec![Text::lossy(MAIN)], allows_submodules: false };
     let twice = world.amendment(|it| it.protections = vec![protection.clone(); 2]);
@@ -137,7 +133,7 @@ fn persons_decide_which_refs_are_protected() {
 
 #[test]
 fn below_their_level_the_new_records_leave_no_leaf() {
-    let mut world = World::with_proven_stop_path(MISSION_LEVEL);
+    let mut world = World::at_level(MISSION_LEVEL);
     let protected = world.amendment(|it| it.protections = vec![it.protection_of(&id("repo"))]);
     let request = Some(PullRequestV1 { number: 1, head: Bytes(vec![7; 20]) });
     let landing = world.proposal("agent", MAIN, NO_COMMIT, 7);

@@ -347,19 +347,19 @@ pub(super) fn a_reset_must_name_every_ground_and_lowers_the_grants() {
     let challenge = world.challenge(digest, &alice());
     let mut person = alice();
     let approval = world.approve(challenge, &mut person);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     assert_eq!(world.refused(command), Refusal::RedLatched, "one latch is not terminal");
     world.stop(second);
     for grounds in [&[1][..], &[2], &[1, 2, 3]] {
         let digest = world.freeze_change(reset(grounds));
         let challenge = world.challenge(digest, &alice());
-        let mut person = alice();
         let approval = world.approve(challenge, &mut person);
-        let command = world.human_authorization(digest, vec![approval]);
+        let command = world.decision_by(digest, vec![approval]);
         assert_eq!(world.refused(command), Refusal::Frozen, "{grounds:?}");
     }
     assert_eq!(world.refused_change(reset(&[2, 1])), Refusal::KernelFloor, "the grounds must ascend");
     let epoch = world.governance().epoch.autonomy_epoch;
+    world.alice = Some(person.authenticator);
     world.make_change(reset(&[1, 2]));
     assert!(world.state.authority.grounds.is_empty());
     let after = world.governance();
@@ -450,7 +450,7 @@ pub(super) fn only_a_reset_is_decided_in_a_frozen_organism() {
     let mut person = alice();
     let challenge = world.challenge(digest, &person);
     let approval = world.approve(challenge, &mut person);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     assert_eq!(world.refused(command), Refusal::Frozen);
 }
 

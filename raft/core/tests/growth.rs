@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::{Authority, EntryId, State};
 use redlatch_types::command::RawCommand;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -49,7 +50,7 @@ fn open_by_walk(state: &Authority) -> BTreeMap<SubjectId, usize> {
 /// A node that has restored a snapshot builds the index again. It must reach the same state.
 #[test]
 fn finds_the_unfinished_intents_after_every_event_and_in_every_snapshot() {
-    for world in [full_history(), governed_history()] {
+    for world in [full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)] {
         let mut state = State::new();
         for leaf in &world.leaves {
             let snapshot = state.to_bytes();
@@ -116,7 +117,7 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
 
 #[test]
 fn a_snapshot_reuses_the_bytes_behind_its_state_root() {
-    let mut world = full_history();
+    let mut world = full_history(LATEST_LEVEL);
     let at = EntryId { term: 1, leader: 1, index: 1_000_000 };
     let checkpoint = RawCommand::Checkpoint.to_canonical();
     let applied = world.state.apply(at, &[checkpoint]);

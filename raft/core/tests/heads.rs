@@ -1,11 +1,10 @@
-//! Feature level 10: only a head that a protected ref has reached counts, and only until a stop undoes it.
+//! Only a head that a protected ref has reached counts, and only until a stop undoes it.
 
 use redlatch_journal::evidence::Missing;
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
-use super::scope::at_latest_level;
 use super::world::*;
 
 /// The check `unit` covers these branches too.
@@ -46,7 +45,7 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
     land_checked(&mut world, SCRATCH, NO_COMMIT, 1);
     assert!(is_base(&mut world), "level 9 keeps its rule");
 
-    let mut world = at_latest_level(world);
+    let mut world = world;
     assert!(!is_base(&mut world));
     land_checked(&mut world, SCRATCH, 7, 1);
     assert_eq!(world.state.authority.head_of(&branch(SCRATCH)), None);
@@ -82,14 +81,14 @@ fn land(world: &mut World, old: u8, new: u8) -> IntentDigest {
 
 /// Commit 3 lands on commit 1, and a release of `released` passes. A stop undoes the landing, and persons reset it.
 fn after_rollback(level: u64, released: u8) -> World {
-    let mut world = World::with_measurers(level);
+    let mut world = World::with_measurers_at(level);
     let landing = land(&mut world, 1, 3);
     world.open_release(&manifest_of(released));
     world.pass_release();
     let latch = world.latch(Outbox::new().red_with_rollback(&world, &RedScope::Intent(landing), landing));
     world.stop(latch);
     let order = world.state.authority.rollbacks.values().next().unwrap().order.clone();
-    if level == SCOPE_LEVEL {
+    if level >= SCOPE_LEVEL {
         assert_eq!(draft(&mut world, 2), Err(Refusal::UnlandableCandidate), "the rollback is not done");
     }
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
@@ -101,12 +100,12 @@ fn after_rollback(level: u64, released: u8) -> World {
 pub(super) fn a_rollback_voids_the_open_release_and_later_ones_of_its_commit() {
     // The landing may also have brought commit 2.
     for released in [2, 3] {
-        let mut world = after_rollback(SCOPE_LEVEL, released);
+        let mut world = after_rollback(LATEST_LEVEL, released);
         assert_eq!(world.open_candidate().check_passed(), Err(Missing::Undone));
         assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::UnlandableCandidate));
         assert!(redlatch_journal::replay::decide_again(&world.leaves).is_ok());
     }
-    let mut world = after_rollback(SCOPE_LEVEL, 1);
+    let mut world = after_rollback(LATEST_LEVEL, 1);
     world.promote_release(ReleaseChannel::Canary);
     assert_eq!(draft(&mut world, 3), Err(Refusal::UnlandableCandidate));
     land(&mut world, 1, 3);
@@ -117,7 +116,7 @@ pub(super) fn a_rollback_voids_the_open_release_and_later_ones_of_its_commit() {
 
 #[test]
 fn nothing_is_released_from_a_free_branch() {
-    let mut world = World::with_measurers(SCOPE_LEVEL);
+    let mut world = World::with_measurers();
     world.open_release(&manifest_of(1));
     world.pass_release();
     protect(&mut world, &["refs/heads/release/"]);

@@ -9,6 +9,7 @@ use redlatch_journal::authority::{Authority, IntentStage};
 use redlatch_journal::check_approval;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -42,7 +43,8 @@ pub(super) fn refuses_an_assertion_for_another_challenge_origin_or_relying_party
     let (mut world, digest) = world_awaiting_approval();
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
-    let other = world.challenge(digest, &alice);
+    let other_intent = world.freeze_revocation("agent");
+    let other = world.challenge(other_intent, &alice);
     let good = world.approve(challenge, &mut alice);
     let wrong_approvals = [
         world.approve_at(challenge, &mut alice, "example.org", "https://localhost"),
@@ -55,19 +57,17 @@ pub(super) fn refuses_an_assertion_for_another_challenge_origin_or_relying_party
         HumanApprovalV1 { signature: Bytes(Vec::new()), ..good.clone() },
     ];
     for wrong in wrong_approvals {
-        let command = world.human_authorization(digest, vec![wrong.clone()]);
-        assert_eq!(world.refused(command), Refusal::BadAssertion, "{wrong:?}");
+        assert_eq!(world.refused(record(&wrong)), Refusal::BadAssertion, "{wrong:?}");
     }
     let unknown = HumanApprovalV1 { challenge_id: ChallengeId(digest.0), ..good.clone() };
-    let command = world.human_authorization(digest, vec![unknown]);
-    assert_eq!(world.refused(command), Refusal::UnknownChallenge);
-    let command = world.human_authorization(digest, vec![good]);
+    assert_eq!(world.refused(record(&unknown)), Refusal::UnknownChallenge);
+    let command = world.decision_by(digest, vec![good]);
     assert!(matches!(world.ok(command), Accepted::Authorized(_)));
 }
 
 #[test]
-pub(super) fn an_approval_counts_once_for_one_intent() {
-    let mut world = World::new();
+pub(super) fn below_level_7_an_approval_counts_once_for_one_intent() {
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let change = revoke(&world, "other");
     let first = world.freeze_change(change.clone());
     let second = world.freeze_change(change);
@@ -97,8 +97,7 @@ pub(super) fn detects_a_cloned_authenticator_by_its_counter() {
     let mut clone = alice();
     let challenge = world.challenge(digest, &clone);
     let approval = world.approve(challenge, &mut clone);
-    let command = world.human_authorization(digest, vec![approval]);
-    assert_eq!(world.refused(command), Refusal::BadAssertion);
+    assert_eq!(world.refused(record(&approval)), Refusal::CounterNotGreater);
 }
 
 #[test]
@@ -113,7 +112,7 @@ pub(super) fn m1_i12_nobody_decides_what_they_or_their_clients_proposed() {
     let mut bob = bob();
     let challenge = world.challenge(digest, &bob);
     let approval = world.approve(challenge, &mut bob);
-    let command = world.human_authorization(digest, vec![approval]);
+    let command = world.decision_by(digest, vec![approval]);
     world.ok(command);
 }
 
@@ -157,8 +156,8 @@ pub(super) fn only_a_persons_own_clients_request_their_challenges() {
 }
 
 #[test]
-pub(super) fn two_approvals_of_one_person_count_once() {
-    let mut world = World::new();
+pub(super) fn below_level_7_two_approvals_of_one_person_count_once() {
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let change = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(change);
     let digest = world.freeze_revocation("other");
@@ -193,8 +192,7 @@ fn an_expired_challenge_is_void_and_its_nonce_is_released() {
     let later = world.now() + limits::CHALLENGE_TTL_MS;
     world.tick(later);
     assert!(world.state.authority.challenges.is_empty());
-    let command = world.human_authorization(digest, vec![approval]);
-    assert_eq!(world.refused(command), Refusal::UnknownChallenge);
+    assert_eq!(world.refused(record(&approval)), Refusal::UnknownChallenge);
 }
 
 /// This holds even if the constitution requires no approvals.

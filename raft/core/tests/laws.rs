@@ -7,6 +7,7 @@
 use redlatch_journal::State;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -82,14 +83,13 @@ pub(super) fn m1_i16_an_amendment_is_decided_under_the_constitution_in_force() {
     let digest = world.freeze_change(easier);
     let [for_alice, for_bob] = [&alice, &bob].map(|person| world.challenge(digest, person));
     let by_alice = world.approve(for_alice, &mut alice);
-    let alone = world.human_authorization(digest, vec![by_alice.clone()]);
+    let alone = world.decision_by(digest, vec![by_alice]);
     assert_eq!(world.refused(alone), Refusal::InsufficientQuorum);
     // Bob's approval on the page that only the amendment allows does not count either.
     let elsewhere = world.approve_at(for_bob, &mut bob, "localhost", "https://elsewhere.test");
-    let command = world.human_authorization(digest, vec![by_alice.clone(), elsewhere]);
-    assert_eq!(world.refused(command), Refusal::BadAssertion);
+    assert_eq!(world.refused(record(&elsewhere)), Refusal::BadAssertion);
     let by_bob = world.approve(for_bob, &mut bob);
-    let two_approvals = world.human_authorization(digest, vec![by_alice, by_bob]);
+    let two_approvals = world.decision_by(digest, vec![by_bob]);
     world.ok(two_approvals);
 }
 
@@ -111,7 +111,7 @@ pub(super) fn m1_i20_m1_l15_only_a_new_epoch_record_changes_mode_receipt_grants_
     });
     world.make_change(mode);
     assert_eq!(world.governance().epoch.active_mode, Mode::FullAutonomy);
-    for world in [world, governed_history(), full_history()] {
+    for world in [world, governed_history(LATEST_LEVEL), full_history(LATEST_LEVEL)] {
         let mut state = State::new();
         let mut last_epoch = None;
         for leaf in &world.leaves {
@@ -274,7 +274,7 @@ pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_reco
         let act = sealed_root_act(&world, &root_act(&world, |_| {}), signer);
         assert_eq!(world.refused(act), Refusal::Unauthorized, "key {signer}");
     }
-    for world in [governed_history(), full_history()] {
+    for world in [governed_history(LATEST_LEVEL), full_history(LATEST_LEVEL)] {
         let mut state = State::new();
         let mut kernel = None;
         for leaf in &world.leaves {

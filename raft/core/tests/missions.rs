@@ -133,7 +133,7 @@ fn slot(world: &World) -> Option<MissionNumber> {
 
 #[test]
 pub(crate) fn a_mission_advances_on_proof_and_frees_the_slot_at_its_end() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.start_mission(brief());
     let second = world.start_mission(brief());
     assert_eq!(slot(&world), Some(first));
@@ -151,7 +151,7 @@ pub(crate) fn a_mission_advances_on_proof_and_frees_the_slot_at_its_end() {
 
 #[test]
 fn names_what_a_mission_waits_for() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let next = |world: &World, mission| world.state.authority.mission_next_act(mission);
     let first = world.propose_mission(brief());
     assert_eq!(next(&world, first), Some(NextAct::Confirm));

@@ -1,8 +1,8 @@
-//! Feature level 10: persons decide a landing that weakens the tests of a named check.
+//! Persons decide a landing that weakens the tests of a named check.
 
 use redlatch_journal::summary::summary;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -20,7 +20,7 @@ fn signing(failure: Option<&str>, change: Option<&str>) -> impl FnOnce(&mut Gate
 
 #[test]
 pub(crate) fn persons_decide_a_landing_that_weakens_old_tests() {
-    let (mut world, mut check) = (World::with_runner(SCOPE_LEVEL), unit_check());
+    let (mut world, mut check) = (World::with_runner(), unit_check());
     check.terms.test_paths = vec![Text::lossy("tests")];
     world.make_change(world.amendment(|it| it.checks = vec![check]));
     for (commit, failure, change) in
@@ -39,14 +39,14 @@ pub(crate) fn persons_decide_a_landing_that_weakens_old_tests() {
 
 #[test]
 fn refuses_a_statement_about_tests_below_its_level_or_without_test_paths() {
-    for (level, refusal) in [(SCOPE_LEVEL - 1, Refusal::FeatureLevel), (SCOPE_LEVEL, Refusal::StaleScope)] {
-        let mut world = World::with_runner(level);
+    for (level, refusal) in [(SCOPE_LEVEL - 1, Refusal::FeatureLevel), (LATEST_LEVEL, Refusal::StaleScope)] {
+        let mut world = World::with_runner_at(level);
         world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
         let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
         let request = world.request_check(&proposal);
         world.ok(request);
         let (receipt, leaves) = (world.check_receipt(&proposal, RUNNER, signing(None, None)), world.leaves.len());
         assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply.err(), Some(refusal));
-        assert!(level == SCOPE_LEVEL || world.leaves.len() == leaves, "earlier builds write no leaf");
+        assert!(level >= SCOPE_LEVEL || world.leaves.len() == leaves, "earlier builds write no leaf");
     }
 }

@@ -8,6 +8,7 @@ use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::webauthn::{AssertionRefused, CredentialKey};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -61,7 +62,7 @@ fn enrol(key: HumanKeyV1) -> ActionPayload {
 
 #[test]
 fn ignores_reserved_flags_and_extensions() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let mut alice = alice();
     for edit in IGNORED {
         let (intent, approval) = new_approval(&mut world, &mut alice);
@@ -73,7 +74,7 @@ fn ignores_reserved_flags_and_extensions() {
 
 #[test]
 fn refuses_reserved_flags_and_extensions_below_level_7() {
-    let mut world = World::new();
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let mut alice = alice();
     let (intent, approval) = new_approval(&mut world, &mut alice);
     for edit in IGNORED {
@@ -96,10 +97,10 @@ fn refuses_reserved_flags_and_extensions_below_level_7() {
 
 #[test]
 fn enrols_rs256_keys_from_level_7_on() {
-    let mut below = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut below = World::at_level(APPROVAL_LEVEL - 1);
     let refusal = below.refused_change(enrol(rs256_key()));
     assert_eq!(refusal, Refusal::KernelFloor);
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::at_level(APPROVAL_LEVEL);
     world.make_change(enrol(rs256_key()));
     assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
 
@@ -116,8 +117,8 @@ fn enrols_rs256_keys_from_level_7_on() {
 #[test]
 pub(super) fn judges_the_class_of_a_new_key_by_its_backup_flag() {
     use AttestationClass::{Hardware, Platform, Software};
-    for level in [APPROVAL_LEVEL - 1, APPROVAL_LEVEL] {
-        let mut world = World::with_proven_stop_path(level);
+    for level in [APPROVAL_LEVEL - 1, APPROVAL_LEVEL, LATEST_LEVEL] {
+        let mut world = World::at_level(level);
         for (class, backup_eligible, fits) in [
             (Hardware, false, true),
             (Hardware, true, false),
@@ -129,7 +130,7 @@ pub(super) fn judges_the_class_of_a_new_key_by_its_backup_flag() {
             let proposal = world.change(enrol(key));
             let command = world.freeze_command(GOVERNOR, "governor", &proposal);
             let refusal = world.apply(command).reply.err();
-            let expected = (!fits && level == APPROVAL_LEVEL).then_some(Refusal::KernelFloor);
+            let expected = (!fits && level >= APPROVAL_LEVEL).then_some(Refusal::KernelFloor);
             assert_eq!(refusal, expected, "{class} at level {level}");
         }
     }
@@ -153,7 +154,7 @@ fn tells_people_where_a_key_can_be_by_its_backup_flag() {
 
 #[test]
 fn explains_exactly_why_an_assertion_does_not_count() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let mut alice = alice();
     let (_, earlier) = new_approval(&mut world, &mut alice);
     let (_, later) = new_approval(&mut world, &mut alice);

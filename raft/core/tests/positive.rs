@@ -485,11 +485,7 @@ pub(super) fn a_budget_counts_commits_and_live_preparations() {
         grant.budget = 1;
     }
     record.activations[1].grants_digest = grants_digest(record.grants.iter());
-    let mut world = World::before_genesis();
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    let confirmations = world.key_confirmations(|_, _| {});
-    world.ok(RawCommand::ActivateQuorumKey(confirmations));
+    let mut world = World::founded_by(&record);
     let first_intent = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let second_intent = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let id = world.prepare(first_intent);

@@ -6,7 +6,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_journal::registry::{FEATURE_LEVEL, PROOF_LEVEL};
+use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
@@ -32,7 +32,7 @@ fn refused_until_proven(world: &mut World, step: RawCommand) -> Accepted {
 
 #[test]
 pub(super) fn refuses_positive_steps_while_the_stop_path_is_not_proven() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::without_pulses();
     world.tick(START + 20 * MINUTE);
     // Frozen bytes permit nothing, so a freeze needs no proof.
     let intent = world.freeze_landing(MAIN, NO_COMMIT, 7);
@@ -56,7 +56,7 @@ pub(super) fn refuses_positive_steps_while_the_stop_path_is_not_proven() {
 
 #[test]
 fn a_stop_needs_no_proof_and_a_reset_does() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::without_pulses();
     world.tick(START + 20 * MINUTE);
     let red = Outbox::new().red(&world, &RedScope::Everything);
     let latch = world.latch(red);
@@ -72,7 +72,7 @@ fn a_stop_needs_no_proof_and_a_reset_does() {
 
 #[test]
 fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::without_pulses();
     let now = world.now();
     let RawCommand::ProveStopPath(pulse, heard) = world.pulse(now) else {
         panic!("must be a test pulse");
@@ -102,7 +102,7 @@ fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
 
 #[test]
 fn a_test_pulse_changes_only_the_time_of_the_last_proof() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::without_pulses();
     let (first, second) = (world.now(), world.now() + MINUTE);
     let pulse = world.pulse(first);
     let mut expected = world.state.authority.clone();
@@ -121,7 +121,7 @@ fn a_test_pulse_changes_only_the_time_of_the_last_proof() {
 
 #[test]
 fn an_act_of_the_root_voids_the_last_proof() {
-    let mut world = World::at_level(FEATURE_LEVEL);
+    let mut world = World::without_pulses();
     let pulse = world.pulse(world.now());
     world.ok(pulse);
     let act = root_act(&world, |_| {});

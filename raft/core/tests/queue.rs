@@ -1,4 +1,4 @@
-//! Feature levels 10 and 11: the landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
+//! The landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
 //!
 //! A test is `pub(crate)` if `planted.rs` runs it again with a planted bug.
 
@@ -26,8 +26,8 @@ use super::world::*;
 use parties::*;
 
 /// Contains every change of a request, and the landing of an approved change on a later head.
-pub(super) fn queue_history() -> World {
-    let mut world = World::with_queue();
+pub(super) fn queue_history(feature_level: u64) -> World {
+    let mut world = World::with_queue_at(feature_level);
     let [reviewed, first, _] = [(UNGRANTED, 2), ("agent", 4), ("agent", 4)].map(|(agent, it)| world.ask(agent, it));
     world.carry_to(reviewed, "persons");
     world.carry_to(first, "authorize");
@@ -51,7 +51,7 @@ fn a_replay_refuses_an_end_that_is_not_due_and_a_snapshot_keeps_the_queue() {
 
 #[test]
 fn below_its_level_the_queue_leaves_no_leaf() {
-    let mut world = World::with_runner(QUEUE_LEVEL - 1);
+    let mut world = World::with_runner_at(QUEUE_LEVEL - 1);
     assert_eq!(world.governance().constitution.change_approvals, []);
     assert_eq!(World::at_level(QUEUE_LEVEL).governance().constitution.change_approvals, [id::<Name>("repo")]);
     let amendment = world.change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
@@ -68,7 +68,7 @@ fn below_its_level_the_queue_leaves_no_leaf() {
 
 #[test]
 fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
-    let mut world = World::with_queue();
+    let mut world = World::with_queue_at(TEAM_LEVEL - 1);
     let request = world.ask("agent", 2);
     let contents = contents_of(BASE + 2, 2, 0);
     for (subject, act) in [
@@ -91,7 +91,7 @@ fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
 #[test]
 fn a_request_stays_open_while_the_level_rises() {
     for phase in ["build", "checks", "persons", "authorize", "claim", "outcome"] {
-        let mut world = World::with_queue();
+        let mut world = World::with_queue_at(TEAM_LEVEL - 1);
         let request = world.ask(UNGRANTED, 2);
         let before = world.carry_to(request, phase);
         world.raise_level(TEAM_LEVEL);
@@ -100,4 +100,21 @@ fn a_request_stays_open_while_the_level_rises() {
         assert_eq!(world.main_head(), BASE + 2);
         assert_replays(&world);
     }
+}
+// TEMP
+pub(super) fn old_queue() -> World {
+    let mut world = World::with_crew_at(9);
+    world.raise_level(10);
+    world.make_change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
+    world.make_change(revoke(&world, UNGRANTED));
+    let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, BASE), |_| {});
+    let intent = world.freeze_as("agent", &proposal).unwrap();
+    world.finish_landing(intent);
+    let [reviewed, first, _] = [(UNGRANTED, 2), ("agent", 4), ("agent", 4)].map(|(agent, it)| world.ask(agent, it));
+    world.carry_to(reviewed, "persons");
+    world.carry_to(first, "authorize");
+    world.send("gate", &QueueActV1::Retry(first, world.intent_of(first))).unwrap();
+    world.carry_to(first, "landed");
+    world.carry_to(reviewed, "landed");
+    world
 }

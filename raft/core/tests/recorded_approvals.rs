@@ -11,10 +11,6 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn world() -> World {
-    World::with_proven_stop_path(APPROVAL_LEVEL)
-}
-
 /// The person's approval of the intent, not sent yet.
 fn approval(world: &mut World, intent: IntentDigest, person: &mut Person) -> HumanApprovalV1 {
     let challenge = world.challenge(intent, person);
@@ -28,7 +24,7 @@ fn decide_with_recorded(world: &mut World, intent: IntentDigest) -> RawCommand {
 /// Alice approves two intents. They are decided in the other order, with one counter for both.
 #[test]
 fn decides_two_approvals_of_one_person_in_any_order() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let first = world.freeze_revocation("other");
     let second = world.freeze_revocation("agent");
@@ -57,7 +53,7 @@ fn decides_two_approvals_of_one_person_in_any_order() {
 
 #[test]
 pub(super) fn refuses_a_counter_that_has_not_grown() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let first = world.freeze_revocation("other");
     let second = world.freeze_revocation("agent");
@@ -75,7 +71,7 @@ pub(super) fn refuses_a_counter_that_has_not_grown() {
 
 #[test]
 fn a_repeated_approval_changes_nothing_and_a_challenge_counts_once() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
@@ -96,7 +92,7 @@ fn a_repeated_approval_changes_nothing_and_a_challenge_counts_once() {
 
 #[test]
 fn counts_persons_and_not_approvals() {
-    let mut world = world();
+    let mut world = World::new();
     let change = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(change);
     let intent = world.freeze_revocation("other");
@@ -119,7 +115,7 @@ fn counts_persons_and_not_approvals() {
 
 #[test]
 fn an_approval_outlives_its_challenge_and_ends_with_its_intent() {
-    let mut world = world();
+    let mut world = World::new();
     let mut alice = alice();
     let change = revoke(&world, "other");
     let mut proposal = world.change(change);
@@ -138,7 +134,7 @@ fn an_approval_outlives_its_challenge_and_ends_with_its_intent() {
 
 #[test]
 fn an_approval_ends_with_a_withdrawal() {
-    let mut world = world();
+    let mut world = World::new();
     let intent = world.freeze_revocation("other");
     let approval = approval(&mut world, intent, &mut alice());
     world.ok(record(&approval));
@@ -153,7 +149,7 @@ fn an_approval_ends_with_a_withdrawal() {
 /// Each request writes a leaf, so a client that asks in a loop is refused for a while.
 #[test]
 fn a_client_cannot_ask_for_its_open_challenge_without_end() {
-    let mut world = world();
+    let mut world = World::new();
     let intent = world.freeze_revocation("agent");
     world.challenge(intent, &alice());
     for n in 1..=limits::CHALLENGES_PER_INTENT_MAX {
@@ -167,7 +163,7 @@ fn a_client_cannot_ask_for_its_open_challenge_without_end() {
 /// A person can ask again without using up their challenges.
 #[test]
 fn a_person_has_one_open_challenge_for_an_intent() {
-    let mut world = world();
+    let mut world = World::new();
     let intent = world.freeze_revocation("other");
     let first = world.challenge(intent, &alice());
     for _ in 1..limits::CHALLENGES_PER_INTENT_MAX {
@@ -183,7 +179,7 @@ fn a_person_has_one_open_challenge_for_an_intent() {
 
 #[test]
 fn refuses_to_record_an_approval_below_the_feature_level() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let intent = world.freeze_revocation("other");
     let approval = approval(&mut world, intent, &mut alice());
     let leaves = world.leaves.len();
@@ -196,7 +192,7 @@ fn refuses_to_record_an_approval_below_the_feature_level() {
 /// Below the feature level the state has the bytes that earlier builds write.
 #[test]
 fn the_state_has_no_new_field_while_no_approval_is_recorded() {
-    let mut world = world();
+    let mut world = World::new();
     let fields = |world: &World| world.state.authority.to_canonical()[0];
     let before = fields(&world);
     // A map of 16 fields begins with 0xb0.
@@ -212,7 +208,7 @@ fn the_state_has_no_new_field_while_no_approval_is_recorded() {
 #[test]
 fn refuses_a_state_with_approvals_by_challenge() {
     type Answers = BTreeMap<IntentDigest, BTreeMap<SubjectId, RecordedAnswer>>;
-    let mut world = world();
+    let mut world = World::new();
     let intent = world.freeze_revocation("other");
     let approval = approval(&mut world, intent, &mut alice());
     let person: SubjectId = id("alice");

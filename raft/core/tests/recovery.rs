@@ -84,7 +84,7 @@ fn only_lost_leaves_make_the_head_of_a_resource_uncertain() {
 
 #[test]
 fn numbers_of_missions_go_on_after_a_recovery() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     recover(&mut world, |_| {}).expect("the act must follow");
     let missions = world.state.authority.missions.expect("numbers of missions");
     assert_eq!(missions.last, MissionNumber(LAST_NUMBER));

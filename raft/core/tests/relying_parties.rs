@@ -4,7 +4,7 @@ use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::check_approval;
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID, genesis_at};
 use redlatch_journal::registry::APPROVAL_LEVEL;
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -28,7 +28,7 @@ fn relying_party(rp_id: &str, origins: &[&str]) -> RelyingPartyV1 {
 
 #[test]
 fn judges_an_assertion_by_the_relying_party_of_its_key() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     world.make_change(key_change(KeyPayload::Enrol(browser_key())));
     let digest = world.freeze_revocation("other");
     let challenge = world.challenge(digest, &bob());
@@ -52,7 +52,7 @@ fn judges_an_assertion_by_the_relying_party_of_its_key() {
 
 #[test]
 fn removes_a_relying_party_only_if_enough_persons_have_keys_for_the_others() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let without_first = |world: &World| world.amendment(|c| c.webauthn_origins.clear());
     let without_listed = |world: &World| world.amendment(|c| c.relying_parties.clear());
     let change = without_first(&world);
@@ -74,7 +74,7 @@ fn removes_a_relying_party_only_if_enough_persons_have_keys_for_the_others() {
 
 #[test]
 fn an_amendment_adds_sound_relying_parties_only() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let listed = relying_party("localhost", &["https://localhost"]);
     let unsound = [
         relying_party("ops.test", &[]),
@@ -105,7 +105,6 @@ fn an_amendment_adds_sound_relying_parties_only() {
 fn a_production_organism_can_list_the_address_of_the_console() {
     let with_origin = |origin: &str| {
         let mut genesis = production_genesis();
-        genesis.feature_level = APPROVAL_LEVEL;
         let origins = &mut genesis.constitution.webauthn_origins;
         origins.push(Text::lossy(origin));
         for receipt in &mut genesis.activations {
@@ -151,7 +150,7 @@ const SERVED_ORIGIN: &str = "https://ci.test";
 
 /// A world in which Bob also has a passkey of a served console.
 fn world_with_phone(level: u64) -> World {
-    let mut world = World::with_proven_stop_path(level);
+    let mut world = World::at_level(level);
     let change = world.amendment(|c| c.relying_parties.push(relying_party(SERVED_SITE, &[SERVED_ORIGIN])));
     world.make_change(change);
     let key = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..browser_key() };
@@ -168,7 +167,7 @@ fn approve_on_phone(world: &mut World, digest: IntentDigest) -> Result<(), Refus
 
 #[test]
 fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
-    for (level, expected) in [(TEAM_LEVEL - 1, Ok(())), (TEAM_LEVEL, Err(Refusal::ApproverExcluded))] {
+    for (level, expected) in [(TEAM_LEVEL - 1, Ok(())), (LATEST_LEVEL, Err(Refusal::ApproverExcluded))] {
         let mut world = world_with_phone(level);
         let proposal = ProposalV1 {
             applicable_grant_id: None,
@@ -186,18 +185,18 @@ fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
 
 #[test]
 fn a_served_passkey_decides_only_landings_and_calls_by_default() {
-    let GenesisV1 { constitution, kernel, .. } = genesis_at(parties(), TEAM_LEVEL);
+    let GenesisV1 { constitution, kernel, .. } = development_genesis();
     let site = Some(Text::lossy(SERVED_SITE));
     let key = HumanKeyV1 { relying_party_optional: site, scopes: ActionClass::ALL.to_vec(), ..browser_key() };
     let mut classes = key.scopes.clone();
-    classes.retain(|it| constitution.lets_decide(&key, *it, &kernel, TEAM_LEVEL));
+    classes.retain(|it| constitution.lets_decide(&key, *it, &kernel, LATEST_LEVEL));
     assert_eq!(classes, [ActionClass::Land, ActionClass::ExternalEffect]);
 }
 
 #[test]
 fn a_served_passkey_resets_only_if_the_root_allows_it() {
     for (is_allowed, expected) in [(false, Err(Refusal::ApproverExcluded)), (true, Ok(()))] {
-        let mut world = world_with_phone(TEAM_LEVEL);
+        let mut world = world_with_phone(LATEST_LEVEL);
         let mut act = next_root_act(&world);
         act.kernel.set_allowance(Allowance::ServedPasskeys, is_allowed);
         world.ok(sealed_root_act(&world, &act, ROOT));
@@ -208,7 +207,7 @@ fn a_served_passkey_resets_only_if_the_root_allows_it() {
 
 #[test]
 fn refuses_to_leave_only_served_passkeys_that_cannot_govern() {
-    let mut world = world_with_phone(TEAM_LEVEL);
+    let mut world = world_with_phone(LATEST_LEVEL);
     let change = world.amendment(|c| c.webauthn_origins.clear());
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }

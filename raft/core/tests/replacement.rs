@@ -16,10 +16,6 @@ use super::world::*;
 /// The vote keys of the two new verifiers.
 const NEW_KEYS: [u8; 2] = [160, 162];
 
-fn world() -> World {
-    World::with_proven_stop_path(REPLACEMENT_LEVEL)
-}
-
 /// Replaces the first node and two verifiers. All keep their names.
 fn replace_server(roster: &mut RosterV1) {
     let name = roster.nodes.remove(0).name;
@@ -39,7 +35,7 @@ fn restated(mut act: RootActV1, change: impl FnOnce(&mut ReplacementV1)) -> Root
 
 #[test]
 pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_key() {
-    let mut world = world();
+    let mut world = World::new();
     let act = sealed_root_act(&world, &replacing_act(&world, replace_server), ROOT);
     world.ok(act.clone());
     assert_eq!(world.refused(act), Refusal::WrongOrganism);
@@ -57,7 +53,6 @@ pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_
         *envelope = Envelope::seal(world.scope(), &key(n), signed.record());
     }
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(by_new_keys.clone())), Refusal::Frozen);
-    world.ok(world.pulse(world.now()));
     world.make_change(reset(&[1]));
 
     let change = world.freeze_revocation("other");
@@ -71,7 +66,7 @@ pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_
 
 #[test]
 pub(super) fn refuses_a_missing_or_false_statement() {
-    let mut world = world();
+    let mut world = World::new();
     let mut unstated = next_root_act(&world);
     replace_server(&mut unstated.roster);
     let stated = replacing_act(&world, replace_server);
@@ -109,7 +104,7 @@ fn a_lower_level_ignores_the_statement() {
 
 #[test]
 fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
-    let mut world = world();
+    let mut world = World::new();
     let signed = recovery_act(&world, |_| {});
     let sealed = |act: &RootActV1| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
     let mut act = signed.record().clone();
@@ -123,7 +118,7 @@ fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
 
 #[test]
 fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
-    let mut world = world();
+    let mut world = World::new();
     let before = world.governance().roster;
     let new_key = key(NEXT_SENTINEL).public_key();
     let admitted = *admission("sentinel", before.sentinel.name.as_str(), &[new_key], DAY_MS);

@@ -11,6 +11,7 @@ use redlatch_journal::replay::{CheckedLeaf, LeafFault, decide_again};
 use redlatch_journal::{EntryId, State};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::{Canonical, Refusal};
 
@@ -86,17 +87,7 @@ fn kind_of(leaf: &[u8]) -> u16 {
 #[test]
 fn every_kind_of_event_occurs_in_a_replayed_journal() {
     let mut replayed = BTreeSet::new();
-    for world in [
-        history(),
-        full_history(),
-        governed_history(),
-        mission_history(),
-        admission_history(),
-        check_history(),
-        drift_history(),
-        evidence_history(),
-        super::queue::queue_history(),
-    ] {
+    for world in super::codec::HISTORIES.map(|(_, _, history)| history(LATEST_LEVEL)).into_iter().chain([history()]) {
         assert_replays(&world);
         replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));
     }

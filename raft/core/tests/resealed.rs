@@ -17,6 +17,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::command::RawCommand;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -439,7 +440,7 @@ pub struct RecordedCommand {
 /// Every accepted command of both histories with the state before it.
 pub fn recorded_commands() -> Vec<RecordedCommand> {
     let mut found = Vec::new();
-    for world in [full_history(), governed_history()] {
+    for world in [full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)] {
         let mut state = redlatch_journal::State::new();
         for (entry, index) in world.entries.iter().zip(1..) {
             let position = redlatch_journal::EntryId { term: 1, leader: 1, index };

@@ -5,6 +5,7 @@
 //! party. A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it
 //! fails then.
 
+use redlatch_types::limits::{CHECK_LEVEL, LATEST_LEVEL};
 use redlatch_journal::registry::{APPROVAL_LEVEL, FEATURE_LEVEL};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, GroundCause};
@@ -114,13 +115,8 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
 
 #[test]
 fn a_feature_is_proposed_only_once_every_node_supports_it() {
-    let mut world = World::before_genesis();
-    let mut record = development_genesis();
-    record.feature_level = 1;
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    assert_eq!(world.governance().feature_level, 1);
-    let change = ActionPayload::ResetFrozen(ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::default() });
+    let mut world = World::with_runner_at(CHECK_LEVEL - 1);
+    let change = world.amendment(|it| it.checks = vec![unit_check()]);
     assert_eq!(world.refused_change(change.clone()), Refusal::FeatureLevel);
     let support_of_all =
         |world: &World, level| (1..=3).map(|node| feature_support(world, node, level)).collect::<Vec<_>>();
@@ -141,14 +137,11 @@ fn a_feature_is_proposed_only_once_every_node_supports_it() {
 /// A statement counts only for its own node, one level, and the roster in force.
 #[test]
 fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
-    let mut world = World::before_genesis();
-    let mut record = development_genesis();
-    record.feature_level = 1;
-    world.ok(seal_genesis(&record));
+    let mut world = World::at_level(LATEST_LEVEL - 1);
     let scope = world.scope();
     let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
-    let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: 2 };
-    let other_level = FeatureSupportV1 { feature_level: 3, ..third_node.clone() };
+    let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: LATEST_LEVEL };
+    let other_level = FeatureSupportV1 { feature_level: LATEST_LEVEL - 1, ..third_node.clone() };
     let other_roster = FeatureSupportV1 { roster_epoch: RosterEpoch(2), ..third_node.clone() };
     let unknown_node = FeatureSupportV1 { node_id: NodeId(4), ..third_node.clone() };
     // Each statement replaces that of the third node.
@@ -160,7 +153,7 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
         (scope, 3, &unknown_node, Refusal::Unauthorized),
     ];
     let raise = |world: &World, third: Envelope| {
-        let first_two = (1..=2).map(|node| feature_support(world, node, 2));
+        let first_two = (1..=2).map(|node| feature_support(world, node, LATEST_LEVEL));
         RawCommand::RaiseFeatureLevel(first_two.chain([third]).collect())
     };
     for (scope, signer, statement, expected) in statements {
@@ -174,12 +167,8 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
 
 #[test]
 fn a_red_and_its_freeze_stop_a_new_feature_level() {
-    let mut world = World::before_genesis();
-    let mut record = development_genesis();
-    record.feature_level = 1;
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    let supports = (1..=3).map(|node| feature_support(&world, node, 2)).collect();
+    let mut world = World::at_level(LATEST_LEVEL - 1);
+    let supports = (1..=3).map(|node| feature_support(&world, node, LATEST_LEVEL)).collect();
     let raise = RawCommand::RaiseFeatureLevel(supports);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("other")));
     let latch = world.latch(red);
@@ -252,7 +241,7 @@ fn the_root_can_act_if_no_approver_is_left() {
 /// Such an act revokes all approval keys, so it would be useless without enough new ones.
 #[test]
 fn an_act_that_replaces_persons_must_leave_enough_who_can_decide() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
     let governance = world.governance_mut();
     governance.human_keys.clear();
@@ -276,7 +265,7 @@ fn act_for(world: &World, persons: ReplacedPersonsV1) -> RawCommand {
 
 #[test]
 fn the_root_replaces_persons_who_lost_their_keys() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let earlier = world.freeze_revocation("other");
     let challenge = world.challenge(earlier, &alice());
     let approval = world.approve(challenge, &mut alice());
@@ -291,8 +280,6 @@ fn the_root_replaces_persons_who_lost_their_keys() {
     let live: Vec<HumanKeyId> = live.map(HumanKeyV1::id).collect();
     assert_eq!(live.len(), 2);
     assert!(live.contains(&human_key("alice", 61).id()));
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
 
     // The old client key opens no challenge, and the old authenticator answers none.
     let intent = world.freeze_change(reset(&[1]));
@@ -354,7 +341,7 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
         }),
         ("no keys", |it| it.human_keys.clear()),
     ];
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL);
+    let mut world = World::new();
     let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
     for (case, change) in changes {
         let mut changed = persons.clone();
@@ -375,7 +362,7 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
 /// Earlier builds cannot read such an act, and write no audit line for it.
 #[test]
 fn refuses_to_replace_persons_below_the_feature_level_of_the_field() {
-    let mut world = World::with_proven_stop_path(APPROVAL_LEVEL - 1);
+    let mut world = World::at_level(APPROVAL_LEVEL - 1);
     let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
     let act = act_for(&world, persons);
     let outcome = world.apply(act);
@@ -385,11 +372,7 @@ fn refuses_to_replace_persons_below_the_feature_level_of_the_field() {
 
 #[test]
 pub(super) fn refuses_a_rejoin_below_the_feature_level_that_allows_promotions() {
-    let mut world = World::before_genesis();
-    let mut record = development_genesis();
-    record.feature_level = 2;
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
+    let mut world = World::at_level(2);
     let early = rejoin(&world, 3, 3);
     assert_eq!(world.refused(early), Refusal::FeatureLevel);
     let raise = RawCommand::RaiseFeatureLevel((1..=3).map(|n| feature_support(&world, n, 3)).collect());

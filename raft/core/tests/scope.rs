@@ -1,11 +1,11 @@
-//! Feature level 10: a stop covers every place and every party of an act.
+//! A stop covers every place and every party of an act.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Transaction, TransactionStage};
 use redlatch_journal::mission::NextAct;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -90,11 +90,6 @@ const SCOPES: &str = "everything action:land action:release_promote action:exter
     repository:prod repository:elsewhere mission:m1 mission:m9 subject:agent subject:gate subject:alice subject:bob \
     subject:governor subject:runner subject:runner2 subject:worker subject:fallback subject:other subject:reviewer";
 
-pub(super) fn at_latest_level(mut world: World) -> World {
-    world.raise_level(SCOPE_LEVEL);
-    world
-}
-
 /// Latches a RED on this scope, and completes its stop.
 fn stop(world: &mut World, outbox: &mut Outbox, scope: &str) {
     let latch = world.latch(outbox.red(world, &id(scope)));
@@ -164,11 +159,11 @@ fn label(event: &Event) -> &'static str {
 
 #[test]
 pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
-    let crew = || at_latest_level(World::with_crew());
-    let runner = || World::with_runner(SCOPE_LEVEL);
+    let crew = World::with_crew;
+    let runner = World::with_runner;
     let mut with_policy = runner();
     with_policy.make_change(with_policy.amendment(|it| it.policy_clauses = vec![landing_clause()]));
-    let mut with_effector = World::with_measurers(SCOPE_LEVEL);
+    let mut with_effector = World::with_measurers();
     for subject in with_effector.governance_mut().subjects.values_mut() {
         subject.scopes.push(id("prod"));
     }
@@ -208,14 +203,14 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
             it.pass_release();
             it.promote_release(ReleaseChannel::Canary);
         }),
-        rows("evidence", at_latest_level(World::with_rule(|_| {})), |it| {
+        rows("evidence", World::with_rule(|_| {}), |it| {
             let intent = it.freeze_case(1);
             it.seal_verdict(intent, ReviewVerdict::Approve).unwrap();
             it.alice_declines(intent);
             it.measure("agent");
         }),
-        rows("changes of the organism", World::with_crew(), |it| {
-            it.raise_level(SCOPE_LEVEL);
+        rows("changes of the organism", World::with_crew_at(LATEST_LEVEL - 1), |it| {
+            it.raise_level(LATEST_LEVEL);
             it.make_change(enrol(new_subject("new", 60)));
         }),
     ];
@@ -235,14 +230,14 @@ fn answer(world: &mut World, intent: IntentDigest, mut person: Person, approves:
 
 #[test]
 pub(super) fn a_stopped_person_declines_and_approves_nothing() {
-    let mut world = World::with_measurers(SCOPE_LEVEL);
+    let mut world = World::with_measurers();
     let early = world.freeze_case(1);
     answer(&mut world, early, bob(), true).unwrap();
     world.latch(Outbox::new().red(&world, &id("subject:bob")));
     let decision = world.human_authorization(early, Vec::new());
     assert_eq!(world.refused(decision), Refusal::InsufficientQuorum);
 
-    let mut world = World::with_measurers(SCOPE_LEVEL);
+    let mut world = World::with_measurers();
     stop(&mut world, &mut Outbox::new(), "subject:bob");
     let intent = world.freeze_case(2);
     assert_eq!(answer(&mut world, intent, bob(), true), Err(Refusal::Frozen));
@@ -255,7 +250,7 @@ pub(super) fn a_stopped_person_declines_and_approves_nothing() {
 #[test]
 fn a_stop_of_a_person_covers_their_clients_but_not_their_agents() {
     for (kind, expected) in [(ActorKind::Human, Err(Refusal::Frozen)), (ActorKind::Agent, Ok(()))] {
-        let mut world = at_latest_level(World::with_check());
+        let mut world = World::with_check();
         let agent = world.governance_mut().subjects.get_mut(&id("agent")).unwrap();
         (agent.actor_kind, agent.person_optional) = (kind, Some(id("bob")));
         stop(&mut world, &mut Outbox::new(), "subject:bob");
@@ -267,7 +262,7 @@ fn a_stop_of_a_person_covers_their_clients_but_not_their_agents() {
 #[test]
 fn a_stopped_person_resets_their_own_stop_only_if_too_few_others_remain() {
     let bob_approves = |stopped: &[&str], grounds: &[u64], alice_declines: bool| {
-        let (mut world, mut outbox) = (World::with_runner(SCOPE_LEVEL), Outbox::new());
+        let (mut world, mut outbox) = (World::with_runner(), Outbox::new());
         stopped.iter().for_each(|it| stop(&mut world, &mut outbox, it));
         let intent = world.freeze_change(reset(grounds));
         if alice_declines {
@@ -289,7 +284,7 @@ fn a_stopped_person_resets_their_own_stop_only_if_too_few_others_remain() {
 
 #[test]
 pub(super) fn a_result_from_before_the_stop_of_its_runner_never_counts() {
-    let mut world = at_latest_level(World::with_check());
+    let mut world = World::with_check();
     let proposal = world.checked(world.proposal("other", MAIN, NO_COMMIT, 1), |_| {});
     stop(&mut world, &mut Outbox::new(), "subject:runner");
     assert_eq!(world.freeze_as("other", &proposal), Err(Refusal::CheckMissing));
@@ -299,7 +294,7 @@ pub(super) fn a_result_from_before_the_stop_of_its_runner_never_counts() {
 
 #[test]
 fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
-    let mut world = World::with_runner(SCOPE_LEVEL);
+    let mut world = World::with_runner();
     world.make_change(world.amendment(|it| it.policy_clauses = vec![landing_clause()]));
     stop(&mut world, &mut Outbox::new(), "subject:runner");
     world.make_change(reset(&[1]));
@@ -313,7 +308,7 @@ fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
 
 #[test]
 fn a_stop_of_its_proposer_stops_a_mission() {
-    let (mut world, mission) = (World::with_runner(SCOPE_LEVEL), MissionNumber(1));
+    let (mut world, mission) = (World::with_runner(), MissionNumber(1));
     let draft = world.act_command(OTHER_AGENT, "other", mission, MissionActV1::New(Box::new(brief())));
     world.ok(draft);
     stop(&mut world, &mut Outbox::new(), "subject:other");
@@ -323,7 +318,7 @@ fn a_stop_of_its_proposer_stops_a_mission() {
 #[test]
 fn a_stop_voids_a_judgement_that_the_mission_has_not_used() {
     for (stopped, step) in [("subject:bob", 3), ("subject:alice", 2)] {
-        let (mut world, mut outbox) = (World::with_runner(SCOPE_LEVEL), Outbox::new());
+        let (mut world, mut outbox) = (World::with_runner(), Outbox::new());
         let mission = world.start_mission(brief());
         world.land_for(mission, NO_COMMIT, 1);
         prove_tests(&mut world, mission);
@@ -341,7 +336,7 @@ fn a_stop_voids_a_judgement_that_the_mission_has_not_used() {
 #[test]
 fn a_stop_voids_the_confirmation_and_the_readiness_proofs_of_a_waiting_mission() {
     for (stopped, next) in [("subject:bob", NextAct::Wait), ("subject:runner", NextAct::Claim)] {
-        let mut world = World::with_runner(SCOPE_LEVEL);
+        let mut world = World::with_runner();
         world.start_mission(brief());
         let waiting = world.propose_mission(brief_with_readiness());
         prove_readiness(&mut world, waiting);
@@ -358,7 +353,7 @@ fn a_stop_voids_the_confirmation_and_the_readiness_proofs_of_a_waiting_mission()
 
 #[test]
 fn a_stop_voids_a_sealed_answer_in_an_open_panel() {
-    let mut world = at_latest_level(World::with_crew());
+    let mut world = World::with_crew();
     world.start_mission(brief_with_step(panels::with_panel_terms(work_contract(|_| {}))));
     panels::seal(&mut world, "other", "other").unwrap();
     stop(&mut world, &mut Outbox::new(), "subject:other");
@@ -368,7 +363,7 @@ fn a_stop_voids_a_sealed_answer_in_an_open_panel() {
 
 #[test]
 fn below_level_10_the_journal_accepts_what_a_node_already_keeps_back() {
-    let mut world = World::with_runner(SCOPE_LEVEL - 1);
+    let mut world = World::with_runner_at(SCOPE_LEVEL - 1);
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     stop(&mut world, &mut Outbox::new(), "repository:repo");

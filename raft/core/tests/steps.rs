@@ -4,6 +4,7 @@
 use redlatch_journal::authority::{Authority, Governance};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -398,7 +399,7 @@ fn a_reset_of_an_action_class_lowers_the_grants_that_have_it() {
 #[test]
 fn refuses_every_kind_of_command_before_genesis() {
     let mut seen = std::collections::BTreeSet::new();
-    for world in [full_history(), governed_history()] {
+    for world in [full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)] {
         for command in world.entries.iter().flatten() {
             let command = RawCommand::from_canonical(command).expect("an applied command must decode");
             let kind = std::mem::discriminant(&command);

@@ -4,7 +4,7 @@ use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{DAY_MS, QUEUE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Canonical, Envelope};
 use world::{AGENT, MAIN, OWNER, World, id, key};
@@ -21,8 +21,6 @@ fn send(world: &mut World, subject: &str, signer: u8, act: &QueueActV1) -> Accep
 #[test]
 fn the_gate_keeps_the_commit_of_a_removed_request_and_not_of_a_withdrawn_one() {
     let mut world = World::with_crew();
-    world.raise_level(QUEUE_LEVEL);
-    world.raise_level(TEAM_LEVEL);
     let mut stored = Vec::new();
     for (commit, subject, signer, cause) in
         [(2, "agent", AGENT, RequestEnd::Withdrawn), (3, "alice", OWNER, RequestEnd::Removed)]

@@ -14,8 +14,6 @@ use redlatch_base::identity::{PeerIdentity, Role};
 use redlatch_base::transport::{Credentials, Dialer, Limits, Listener, Routes, serve};
 use redlatch_base::world::now_unix_ms;
 use redlatch_journal::State;
-use redlatch_journal::development::genesis_at;
-use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_model::settings::{ArchiveSettings, NodeSigningKeys, Timing};
 use redlatch_proto::v1;
 use redlatch_raft::config::{Entry, LogId};
@@ -36,7 +34,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
-use redlatch_kit::{self as journal, Person, ROOT, START, World, key, parties};
+use redlatch_kit::{self as journal, Person, ROOT, START, World, development_genesis, key};
 
 pub(crate) type Node = RaftNode<SimEngine>;
 
@@ -87,11 +85,6 @@ fn keys(id: u64) -> NodeSigningKeys {
 /// The roster's entry for a node.
 pub(crate) fn roster_node(id: u64, seat: Seat) -> RosterNode {
     journal::roster_node(u8::try_from(id).expect("small"), seat)
-}
-
-/// Nodes 1 to 3, and persons who may change the roster.
-fn organism() -> GenesisV1 {
-    genesis_at(parties(), PROOF_LEVEL - 1)
 }
 
 fn address(id: u64) -> SocketAddr {
@@ -180,12 +173,12 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts all three nodes and waits until each has applied the genesis.
     pub(crate) async fn start() -> Cluster {
-        Cluster::of(organism, None).after_genesis().await
+        Cluster::of(development_genesis, None).after_genesis().await
     }
 
     /// Like [`Cluster::start`]. Each node moves as many leaves as possible to a folder in `archives`.
     pub(crate) async fn start_with_archives(archives: &Path) -> Cluster {
-        let cluster = Cluster::of(organism, Some(archives.to_owned()));
+        let cluster = Cluster::of(development_genesis, Some(archives.to_owned()));
         cluster.after_genesis().await
     }
 
@@ -234,7 +227,7 @@ impl Cluster {
 
     /// A cluster in which no node runs yet. It continues the life of a stopped one.
     pub(crate) fn resume(stopped: &StoppedCluster) -> Cluster {
-        Cluster { began_ms: now_unix_ms() - stopped.age_ms, ..Cluster::empty(organism) }
+        Cluster { began_ms: now_unix_ms() - stopped.age_ms, ..Cluster::empty(development_genesis) }
     }
 
     /// Starts a node on its disk of the stopped cluster.
@@ -463,13 +456,13 @@ impl Cluster {
 
     /// The trust policy of the genesis' roster. It demands nodes only.
     pub(crate) fn policy(&self) -> Policy {
-        let trust = TrustedRoster::of_genesis(&organism()).expect("a development policy");
+        let trust = TrustedRoster::of_genesis(&development_genesis()).expect("a development policy");
         trust.policy().clone()
     }
 
     /// Trust in the genesis, for readers that follow the chain of rosters from there.
     pub(crate) fn trust(&self) -> TrustedRoster {
-        TrustedRoster::of_genesis(&organism()).expect("a development policy")
+        TrustedRoster::of_genesis(&development_genesis()).expect("a development policy")
     }
 
     /// Commits a command that must be accepted. A repeat gets the first outcome.
@@ -557,7 +550,7 @@ impl Cluster {
             incarnation: 9,
             record_key: keys(about).record.public_key(),
         };
-        let envelope = Envelope::seal(organism().scope(), &keys(about).record, &record);
+        let envelope = Envelope::seal(development_genesis().scope(), &keys(about).record, &record);
         let message = v1::RejoinRequest { sender: caller, command: RawCommand::Rejoin(envelope).to_canonical() };
         let mut client = client_of(caller, target);
         let sent = self.handles[&caller].spawn(async move { client.rejoin(message).await });
@@ -608,7 +601,7 @@ impl Cluster {
         };
         let message = v1::GrieveRequest {
             sender: caller,
-            grievance: Envelope::seal(organism().scope(), &keys(signer).record, &word).to_canonical(),
+            grievance: Envelope::seal(development_genesis().scope(), &keys(signer).record, &word).to_canonical(),
             evidence: Vec::new(),
         };
         let mut client = client_of(caller, target);
@@ -629,7 +622,8 @@ impl Cluster {
 
 /// A client of `target`'s peer service with the identity of node `caller`.
 fn client_of(caller: u64, target: u64) -> redlatch_base::client_type!(v1::peer_client::PeerClient) {
-    let identity = |id| PeerIdentity::new(organism().organism_id(), Role::Node, format!("n{id}")).expect("a name");
+    let identity =
+        |id| PeerIdentity::new(development_genesis().organism_id(), Role::Node, format!("n{id}")).expect("a name");
     let dialer = Dialer::new(Credentials::simulated(identity(caller)));
     let link = dialer.channel(&address(target).to_string(), &identity(target));
     let link = link.expect("an address");
@@ -662,7 +656,9 @@ impl Persons {
         };
         world.state = cluster.state().await;
         let approval = world.approve(challenge, alice);
-        let authorize = world.human_authorization(intent, vec![approval]);
+        cluster.submit(&journal::record(&approval)).await;
+        cluster.submit(&world.pulse(world.now())).await;
+        let authorize = world.human_authorization(intent, Vec::new());
         let Accepted::Authorized(capability) = cluster.submit(&authorize).await else {
             panic!("not authorized");
         };

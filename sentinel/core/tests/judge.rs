@@ -223,7 +223,6 @@ fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
         (vec![both, Limit::Forbidden(vec![own("keys")])], Verdict::Withheld),
     ] {
         let mut bench = Bench::new(Rules { limits, ..rules() });
-        bench.world.raise_level(limits::ADMISSION_LEVEL);
         let subject =
             ClientIdentityV1 { actor_kind: ActorKind::Human, ..redlatch_kit::journal::new_subject("cleo", 201) };
         let admit = AdmitPayload {

@@ -2,8 +2,7 @@
 
 use redlatch_base::Role;
 use redlatch_fakes::cluster::{Cluster, Shared};
-use redlatch_journal::development::{Subject, genesis_at};
-use redlatch_journal::registry::{FEATURE_LEVEL, PROOF_LEVEL};
+use redlatch_journal::development::{Subject, genesis};
 use redlatch_kit::{id, key, parties};
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
@@ -12,22 +11,22 @@ use redlatch_types::records::ActorKind;
 /// The safety officer's key.
 pub(crate) const OPERATOR: u8 = 13;
 
-/// A new organism with a safety officer. Its feature level is too low for test pulses.
-pub(crate) fn without_test_pulses() -> Cluster {
-    at_level(PROOF_LEVEL - 1, &[])
+/// A new organism with a safety officer. Its world sends test pulses, so a test needs no actuator for a decision.
+pub(crate) fn new() -> Cluster {
+    found(&[], true)
 }
 
-/// The same at the highest feature level. Decisions then need recent test pulses.
-pub(crate) fn with_test_pulses() -> Cluster {
+/// The same, but only sentinel and actuator prove the stop path.
+pub(crate) fn with_real_pulses() -> Cluster {
     with_runners(&[])
 }
 
 /// The same, with these runners.
 pub(crate) fn with_runners(runners: &[&str]) -> Cluster {
-    at_level(FEATURE_LEVEL, runners)
+    found(runners, false)
 }
 
-fn at_level(feature_level: u64, runners: &[&str]) -> Cluster {
+fn found(runners: &[&str], world_sends_pulses: bool) -> Cluster {
     let mut parties = parties();
     parties.subjects.push(Subject {
         subject_id: id("operator"),
@@ -39,7 +38,11 @@ fn at_level(feature_level: u64, runners: &[&str]) -> Cluster {
         actor_kind: ActorKind::Runner,
         public_key: key(seed).public_key(),
     }));
-    let cluster = Cluster::with_quorum_key(genesis_at(parties, feature_level));
+    let cluster = Cluster::new(genesis(parties));
+    cluster.world(|world| {
+        world.sends_pulses = world_sends_pulses;
+        world.activate_first_key();
+    });
     cluster.lock().cosigned_at_s = None;
     cluster.lock().before_command = before_command;
     cluster

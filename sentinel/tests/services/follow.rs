@@ -430,7 +430,7 @@ async fn leaves_a_node_that_invents_leaves_and_reads_the_real_ones() {
 
 #[test]
 fn each_stale_epoch_names_the_leaf_to_reread_from() {
-    let genesis = cluster::without_test_pulses().genesis();
+    let genesis = cluster::new().genesis();
     let mut known = InForceV1::of_genesis(&genesis);
     (known.next, known.epoch_next) = (70, 40);
     known.quorum_key = Some(ActiveKeyV1 {

@@ -115,7 +115,7 @@ pub(crate) fn reserve_port() -> SocketAddr {
 
 impl Parties {
     pub(crate) async fn new() -> Parties {
-        Parties::of(cluster::without_test_pulses()).await
+        Parties::of(cluster::new()).await
     }
 
     pub(crate) async fn of(cluster: Cluster) -> Parties {

@@ -62,7 +62,7 @@ async fn starts_after_a_root_act_that_changed_its_pin() {
 async fn starts_with_a_policy_that_a_root_act_added() {
     let first = b"[rules]\nallowed = [\"repo:a/\"]\n".to_vec();
     let second = b"[rules]\nallowed = [\n    \"repo:a/\",\n    \"repo:b/\",\n]\n".to_vec();
-    let mut parties = Parties::of(cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(cluster::with_real_pulses()).await;
     parties.policy_digest = Some(Digest::of(&second));
     parties.cluster.world(|world| {
         let old = world.governance().roster.clone();

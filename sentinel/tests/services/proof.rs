@@ -18,7 +18,7 @@ fn stop_path_fault(readiness: &Readiness) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refuses_decisions_until_a_test_pulse_reaches_the_journal() {
-    let mut parties = Parties::of(cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(cluster::with_real_pulses()).await;
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
     let intent = parties.cluster.freeze_landing();
     let authorize = |parties: &Parties| {
@@ -38,7 +38,7 @@ async fn refuses_decisions_until_a_test_pulse_reaches_the_journal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_test_pulse_that_is_not_stored_proves_nothing() {
-    let mut parties = Parties::of(cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(cluster::with_real_pulses()).await;
     let (actuator, _) = parties.actuator().await;
     parties.actuator_disk.fail_next_sync(redlatch_service::store::SyncFailure::Lost);
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;

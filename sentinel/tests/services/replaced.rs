@@ -178,7 +178,7 @@ fn verbs_of(red: &Envelope) -> Vec<u64> {
 /// The journal has RED 1, only the actuator has RED 2, and only a verifier knows of RED 3.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
-    let mut parties = Parties::of(crate::cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(crate::cluster::with_real_pulses()).await;
     let (actuator, _) = parties.actuator().await;
     let (sentinel, _) = parties.sentinel_with_rules(RulesConfig::default()).await;
     parties.raise(1, subject("gate")).await.unwrap();
@@ -237,7 +237,7 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_an_unknown_key_counts_only_with_a_valid_link() {
-    let mut parties = Parties::of(crate::cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(crate::cluster::with_real_pulses()).await;
     let genesis = parties.cluster.genesis();
     parties.nodes.retain(|name, _| genesis.roster.has_seat(name));
     let mut other_keys = genesis.roster.clone();

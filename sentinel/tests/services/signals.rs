@@ -129,7 +129,7 @@ fn clock_skew(at_least: i64, at_most: i64) -> SignalConfig {
 #[tokio::test(flavor = "multi_thread")]
 async fn clock_skew_out_of_bounds_stops_everything() {
     const HOUR: i64 = 3_600_000;
-    let mut parties = Parties::of(cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(cluster::with_real_pulses()).await;
     let (_actuator, narrowed) = parties.actuator().await;
     let state_time = parties.cluster.world(|world| world.now());
     let skew = state_time.cast_signed() - now_unix_ms().cast_signed();

@@ -16,7 +16,6 @@ use redlatch_kit::{Backup, START, VERIFIERS, World, key, seal_genesis};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::AuthorityServer;
 use redlatch_types::checkpoint::{Checkpoint, Origin};
-use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Event, Reply};
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
@@ -227,11 +226,7 @@ impl Cluster {
     /// The same after one tick and the activation of the quorum's key.
     pub fn with_quorum_key(genesis: GenesisV1) -> Cluster {
         let cluster = Cluster::new(genesis);
-        cluster.world(|world| {
-            world.tick(START + 1_000);
-            let confirmations = world.key_confirmations(|_, _| {});
-            world.ok(RawCommand::ActivateQuorumKey(confirmations));
-        });
+        cluster.world(World::activate_first_key);
         cluster
     }
 

@@ -23,7 +23,6 @@ use redlatch_ballot::messages::*;
 use redlatch_ballot::records::*;
 use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
 use redlatch_ballot::*;
-use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::*;
@@ -166,8 +165,7 @@ pub fn journal_with(domains: [&str; 4]) -> (World, GenesisV1) {
     for (verifier, domain) in parties.verifiers.iter_mut().zip(domains) {
         verifier.failure_domain = id(domain);
     }
-    // From `PROOF_LEVEL` on, decisions need a proven stop path, which these tests do not have.
-    let genesis = redlatch_journal::development::genesis_at(parties, PROOF_LEVEL - 1);
+    let genesis = redlatch_journal::development::genesis(parties);
     let mut world = World::before_genesis();
     world.ok(seal_genesis(&genesis));
     world.tick(START + 1_000);

@@ -1,4 +1,4 @@
-//! Feature level 11: the journal refuses a repeated call.
+//! The journal refuses a repeated call.
 
 use redlatch_journal::Authority;
 use redlatch_journal::repeats::{CallStage, DoneCall, EarlierCall};
@@ -74,7 +74,7 @@ fn judged(world: &World, call: CallV1) -> (AuthorityVariant, String) {
 
 #[test]
 pub(crate) fn refuses_the_same_call_of_another_agent_at_every_stage() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let first = ask(&mut world, "agent", refund()).unwrap();
     let assert_refused = |world: &mut World, stage| {
         // Neither the other argument nor an edited definition makes a new call.
@@ -102,7 +102,7 @@ pub(crate) fn refuses_the_same_call_of_another_agent_at_every_stage() {
 
 #[test]
 fn of_two_racing_calls_in_one_entry_only_the_first_is_frozen() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let commands = [(AGENT, "agent"), (OTHER_AGENT, "other")]
         .map(|(key, subject)| world.freeze_command(key, subject, &proposal(&world, subject, refund())));
     let replies = world.apply_together(commands.into()).into_iter().map(|it| it.reply.err());
@@ -116,7 +116,7 @@ fn without_names_all_arguments_and_inputs_identify_a_call() {
         inputs: vec![CallInputV1 { name: Text::lossy("file"), digest: digest(content), bytes: 1 }],
         ..call(&rule, values)
     };
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let first = with_input(["7", "1"], "x");
     run(&mut world, first.clone());
     assert_eq!(ask(&mut world, "agent", first.clone()), Err(Refusal::RepeatedCall));
@@ -141,7 +141,7 @@ fn a_call_that_can_have_no_effect_blocks_nothing() {
         |world, _| _ = world.make_change(enrol(new_subject("helper", 60))),
     ];
     for (number, end) in ends.into_iter().enumerate() {
-        let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+        let mut world = World::new();
         let first = ask(&mut world, "agent", refund()).unwrap();
         end(&mut world, first);
         assert!(ask(&mut world, "other", refund()).is_ok(), "{number}");
@@ -150,7 +150,7 @@ fn a_call_that_can_have_no_effect_blocks_nothing() {
 
 #[test]
 pub(crate) fn a_done_call_counts_for_its_time_through_a_stop_and_a_snapshot() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     run(&mut world, refund());
     let red = Outbox::new().red(&world, &RedScope::Everything);
     let latch = world.latch(red);
@@ -167,7 +167,7 @@ pub(crate) fn a_done_call_counts_for_its_time_through_a_stop_and_a_snapshot() {
 
 #[test]
 pub(crate) fn persons_decide_a_second_run_and_sign_that_it_is_one() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let first = run(&mut world, refund());
     grant_calls(&mut world);
     assert_eq!(judged(&world, call(&once(), ["8", "1"])), (AuthorityVariant::AgentQuorum, String::new()));
@@ -183,7 +183,7 @@ pub(crate) fn persons_decide_a_second_run_and_sign_that_it_is_one() {
 
 #[test]
 fn without_a_rule_a_repeat_goes_on_and_only_persons_who_decide_it_read_of_it() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let plain = refund().without_marks();
     assert_eq!(judged(&world, plain.clone()).1, "");
     run(&mut world, plain.clone());
@@ -198,7 +198,7 @@ fn without_a_rule_a_repeat_goes_on_and_only_persons_who_decide_it_read_of_it() {
 
 #[test]
 pub(crate) fn a_full_memory_refuses_new_calls_and_forgets_none() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     let done = DoneCall { intent: IntentDigest(Digest::ZERO), done_at: 0, expires_at: world.now() + 1_000 };
     let identities = (1..CALLS_REMEMBERED_MAX).map(|it| Digest::of(&it.to_be_bytes()));
     world.state.authority.calls.done.extend(identities.map(|it| (it, done)));
@@ -214,7 +214,7 @@ pub(crate) fn a_full_memory_refuses_new_calls_and_forgets_none() {
 #[test]
 pub(crate) fn persons_decide_calls_that_lost_leaves_may_have_had() {
     for lost in [0, 5] {
-        let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+        let mut world = World::new();
         run(&mut world, refund());
         recover(&mut world, |it| it.last_seen.size += lost).expect("the act must follow");
         grant_calls(&mut world);
@@ -231,9 +231,8 @@ pub(crate) fn persons_decide_calls_that_lost_leaves_may_have_had() {
 
 #[test]
 fn persons_decide_calls_after_a_recovery_that_may_have_lost_the_raise_of_the_level() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL - 1);
+    let mut world = World::at_level(TEAM_LEVEL - 1);
     recover(&mut world, |it| it.last_seen.size += 5).expect("the act must follow");
-    world.ok(world.pulse(world.now()));
     let grounds = Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0));
     world.make_change(reset(&grounds));
     world.raise_level(TEAM_LEVEL);
@@ -244,7 +243,7 @@ fn persons_decide_calls_after_a_recovery_that_may_have_lost_the_raise_of_the_lev
 
 #[test]
 fn refuses_marks_with_another_spelling_or_an_unknown_name() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL);
+    let mut world = World::new();
     for (index, name, value) in [
         (0, "!identified-by", "c"),
         (0, "!identified-by", "b,a"),
@@ -264,7 +263,7 @@ fn refuses_marks_with_another_spelling_or_an_unknown_name() {
 
 #[test]
 fn below_their_level_marks_are_invalid_names_and_the_state_remembers_nothing() {
-    let mut world = World::with_proven_stop_path(TEAM_LEVEL - 1);
+    let mut world = World::at_level(TEAM_LEVEL - 1);
     let plain = refund().without_marks();
     for marked in [refund(), plain.with_repeats(&RepeatRule::Unstated, true)] {
         let command = world.freeze_command(AGENT, "agent", &proposal(&world, "agent", marked));

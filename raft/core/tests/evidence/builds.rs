@@ -18,7 +18,7 @@ fn listing(builds: &[u8]) -> ActionPayload {
 
 #[test]
 fn persons_list_builds_and_the_quorum_keeps_its_key() {
-    let mut world = World::with_proven_stop_path(EVIDENCE_LEVEL);
+    let mut world = World::new();
     for invalid in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(world.refused_change(listing(invalid)), Refusal::KernelFloor);
     }
@@ -37,7 +37,7 @@ fn persons_list_builds_and_the_quorum_keeps_its_key() {
 #[test]
 fn below_their_level_builds_leave_no_leaf() {
     for (level, builds) in [(EVIDENCE_LEVEL, of_nodes(&[1])), (SERVICE_BUILDS_LEVEL, of_services(&[1]))] {
-        let mut world = World::with_proven_stop_path(level - 1);
+        let mut world = World::at_level(level - 1);
         let change = ActionPayload::RosterChange(Box::new(RosterPayload::Builds(builds.clone())));
         for command in [
             world.freeze_command(GOVERNOR, "governor", &world.change(change)),

@@ -90,7 +90,7 @@ pub(crate) fn a_person_marks_a_decided_action_with_a_reason_even_under_a_red() {
 
 #[test]
 pub(crate) fn cases_begin_after_the_ratification_of_their_spec() {
-    let mut world = World::with_measurers(EVIDENCE_LEVEL);
+    let mut world = World::with_measurers();
     world.land_cases([1]);
     world.make_change(rule_change(|_| {}));
     world.land_cases(2..=3);

@@ -1,4 +1,4 @@
-//! Feature level 11: a higher mode needs a proven rollback, and a drill costs no agent anything.
+//! A higher mode needs a proven rollback, and a drill costs no agent anything.
 
 use redlatch_journal::evidence::DRILL_BRANCH;
 
@@ -6,8 +6,7 @@ use super::*;
 
 /// Persons decide everything. The agent is measured, and a rollback is all that a higher mode lacks.
 fn gated(level: u64) -> World {
-    let mut world = World::with_measurers(level);
-    world.make_change(rule_change(|_| {}));
+    let mut world = World::with_rule_at(level, |_| {});
     world.make_change(mode_at(Mode::HumanGated, 0));
     for commit in 1..=3 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
@@ -45,7 +44,7 @@ fn has_refused_work(world: &World) -> bool {
 
 #[test]
 fn m1_n29_a_higher_mode_needs_a_rollback_that_is_done_and_reset() {
-    let mut world = gated(TEAM_LEVEL);
+    let mut world = gated(LATEST_LEVEL);
     let mut outbox = Outbox::new();
     assert_eq!(missing(&mut world, to_policy), Missing::Rollback);
     assert!(Missing::Rollback.to_string().contains("redlatch red drill"));
@@ -70,7 +69,7 @@ fn m1_n29_a_higher_mode_needs_a_rollback_that_is_done_and_reset() {
 
 #[test]
 fn a_drill_changes_no_record_measurement_or_grant_and_refuses_no_work() {
-    let mut world = gated(TEAM_LEVEL);
+    let mut world = gated(LATEST_LEVEL);
     world.measure("reviewer");
     let facts = |world: &World| {
         let standings = world.ledger().cases.standings(&world.state.authority);
@@ -88,7 +87,7 @@ fn a_drill_changes_no_record_measurement_or_grant_and_refuses_no_work() {
 
 #[test]
 fn an_agent_goes_on_landing_during_the_stop_of_a_drill() {
-    let mut world = gated(TEAM_LEVEL);
+    let mut world = gated(LATEST_LEVEL);
     let drill = land_on(&mut world, "governor", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut Outbox::new(), drill, OutcomeKind::Done);
     land_on(&mut world, "agent", MAIN, 10);
@@ -96,7 +95,7 @@ fn an_agent_goes_on_landing_during_the_stop_of_a_drill() {
 
 #[test]
 fn the_rollback_of_an_agents_landing_on_the_scratch_branch_is_an_error() {
-    let mut world = gated(TEAM_LEVEL);
+    let mut world = gated(LATEST_LEVEL);
     let intent = land_on(&mut world, "agent", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
     assert_eq!(numbers(&world, "agent"), [4, 4, 1]);
@@ -106,7 +105,7 @@ fn the_rollback_of_an_agents_landing_on_the_scratch_branch_is_an_error() {
 #[test]
 fn an_operators_landing_on_another_branch_is_no_drill() {
     for branch in [MAIN, "refs/heads/redlatch-drill-2"] {
-        let mut world = gated(TEAM_LEVEL);
+        let mut world = gated(LATEST_LEVEL);
         let intent = land_on(&mut world, "governor", branch, 9);
         roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
         assert!(has_refused_work(&world), "{branch}");

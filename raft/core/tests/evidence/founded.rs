@@ -16,7 +16,7 @@ fn require_rule(world: &mut World, is_required: bool) {
 }
 
 fn with_required_rule() -> World {
-    let mut world = World::with_measurers(FOUNDED_RULE_LEVEL);
+    let mut world = World::with_measurers();
     assert_eq!(world.refused(requirement(&world, true)), Refusal::KernelFloor, "there is no rule yet");
     world.make_change(rule_change(|_| {}));
     require_rule(&mut world, true);
@@ -52,8 +52,7 @@ fn persons_remove_a_required_rule_only_after_the_root_has_lifted_it() {
 
 #[test]
 fn the_report_on_the_highest_tier_lists_a_missing_rollback_once() {
-    let mut world = with_required_rule();
-    world.raise_level(TEAM_LEVEL);
+    let world = with_required_rule();
     let mut grant = world.held_grant("agent").grant.clone();
     grant.max_tier = Tier::A4;
     let (_, lacks) = world.ledger().cases.next_tier(&world.state.authority, &grant).unwrap();
@@ -70,7 +69,7 @@ fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
         genesis.constitution.evidence_optional = has_rule.then(|| Box::new(EvidenceRuleV1::new(Vec::new())));
         assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
     }
-    let mut world = World::with_rule(|_| {});
+    let mut world = World::with_rule_at(FOUNDED_RULE_LEVEL - 1, |_| {});
     let act = requirement(&world, true);
     assert_leaves_no_leaf(&mut world, act);
     drill(&mut world, &mut Outbox::new(), 9, OutcomeKind::Done);
@@ -80,7 +79,7 @@ fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
 #[test]
 fn a_recovery_requires_the_rule_only_from_its_level_on() {
     for (level, is_accepted) in [(FOUNDED_RULE_LEVEL, true), (FOUNDED_RULE_LEVEL - 1, false)] {
-        let mut world = World::with_measurers(level);
+        let mut world = World::with_measurers_at(level);
         world.make_change(rule_change(|_| {}));
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();

@@ -46,7 +46,7 @@ fn a_sample_needs_its_corpus_its_fewest_cases_and_the_bound_of_autonomy() {
 
 #[test]
 fn the_journal_accepts_a_passed_gate_only_with_a_sample_that_meets_its_specification() {
-    let mut world = World::with_measurers(TEAM_LEVEL);
+    let mut world = World::with_measurers();
     world.open_release(&manifest());
     for (counts, expected) in [("0/59", Err(Refusal::NotProven)), ("1/92", Err(Refusal::NotProven)), ("1/93", Ok(()))] {
         let act = world.release_gate("install", |it| it.verdict_and_findings.metric_optional = Some(value(counts)));
@@ -68,7 +68,7 @@ fn an_earlier_build_finds_no_value_that_meets_a_specification() {
 
 #[test]
 fn below_its_level_a_specification_gets_the_refusals_of_earlier_builds() {
-    let mut world = World::with_measurers(TEAM_LEVEL - 1);
+    let mut world = World::with_measurers_at(TEAM_LEVEL - 1);
     let rule = || rule_change(|it| with_spec(&mut it.releases[0]));
     assert_eq!(world.refused_change(rule()), Refusal::KernelFloor);
     let mut manifest = manifest();
@@ -78,7 +78,7 @@ fn below_its_level_a_specification_gets_the_refusals_of_earlier_builds() {
     super::runner_builds::with_builders(&mut manifest.terms);
     let order = EvidenceActV1::OrderBuild(Box::new(manifest.order()));
     assert_eq!(world.attest("agent", &order), Err(Refusal::Incomplete));
-    World::with_measurers(TEAM_LEVEL).make_change(rule());
+    World::with_measurers().make_change(rule());
 
     for (level, is_accepted) in [(TEAM_LEVEL, true), (TEAM_LEVEL - 1, false)] {
         let mut genesis = genesis_at(parties(), level);

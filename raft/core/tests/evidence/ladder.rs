@@ -1,4 +1,4 @@
-//! Feature level 11: each tier has its own gate and its own cause of a demotion.
+//! Each tier has its own gate and its own cause of a demotion.
 
 use redlatch_journal::evidence::Setback;
 
@@ -14,9 +14,9 @@ fn lacks(world: &World) -> Vec<Missing> {
     world.ledger().cases.next_tier(&world.state.authority, &world.held_grant("agent").grant).unwrap().1
 }
 
-/// The agent has got this tier before the rule. The feature level is still below 11.
-fn granted(tier: Tier) -> World {
-    let mut world = World::with_measurers(EVIDENCE_LEVEL);
+/// The agent has got this tier before the rule.
+fn granted(level: u64, tier: Tier) -> World {
+    let mut world = World::with_measurers_at(level);
     for step in Tier::ALL.iter().filter(|it| (Tier::A2..=tier).contains(*it)) {
         world.make_change(world.promotion_to(*step));
     }
@@ -25,9 +25,7 @@ fn granted(tier: Tier) -> World {
 }
 
 fn holding(tier: Tier) -> World {
-    let mut world = granted(tier);
-    world.raise_level(TEAM_LEVEL);
-    world
+    granted(LATEST_LEVEL, tier)
 }
 
 /// The agent lands these commits alone, each on a branch of its own.
@@ -42,11 +40,10 @@ fn land_alone(world: &mut World, commits: impl IntoIterator<Item = u8>) -> Vec<I
 
 /// The worker has three measured cases and this tier, and its program runs.
 fn working(level: u64, tier: Tier) -> World {
-    let mut world = World::with_crew();
+    let mut world = World::with_crew_at(level);
     world.enrol_as("runner2", ActorKind::Runner);
     world.make_change(world.demotion("worker", tier));
     world.make_change(rule_change(|_| {}));
-    world.raise_level(level);
     for commit in 101..=103 {
         let intent = world.freeze_as("worker", &world.case_proposal(commit)).unwrap();
         world.finish_approved(intent);
@@ -63,12 +60,12 @@ fn leave_scope(world: &mut World, worker: &str) -> Result<(), Refusal> {
 
 #[test]
 fn only_persons_grant_a1_without_cases() {
-    let mut world = World::with_rule(|_| {});
+    let mut world = World::with_rule_at(TEAM_LEVEL - 1, |_| {});
     world.make_change(world.demotion("agent", Tier::A0));
     let lack =
         |world: &World, by_persons| world.state.authority.evidence_for(&world.promotion_to(Tier::A1), by_persons).err();
     assert_eq!(lack(&world, false), None, "below the level");
-    world.raise_level(TEAM_LEVEL);
+    world.raise_level(LATEST_LEVEL);
     assert_eq!([lack(&world, true), lack(&world, false)], [None, Some(no_measurement())]);
     world.land_cases(1..=3);
     world.measure("agent");
@@ -77,7 +74,7 @@ fn only_persons_grant_a1_without_cases() {
 
 #[test]
 fn a_violation_voids_the_cases_for_a2_and_demotes_no_agent_at_a1() {
-    let mut world = working(TEAM_LEVEL, Tier::A1);
+    let mut world = working(LATEST_LEVEL, Tier::A1);
     leave_scope(&mut world, "worker").unwrap();
     assert!(world.state.authority.evidence.measurings.is_empty());
     assert_eq!((world.measure("worker").counts[0].cases, demotions(&world)), (0, Vec::new()));
@@ -86,7 +83,7 @@ fn a_violation_voids_the_cases_for_a2_and_demotes_no_agent_at_a1() {
 
 #[test]
 fn a_violation_keeps_the_errors() {
-    let mut world = working(TEAM_LEVEL, Tier::A1);
+    let mut world = working(LATEST_LEVEL, Tier::A1);
     let declined = world.freeze_as("worker", &world.case_proposal(104)).unwrap();
     world.alice_declines(declined);
     leave_scope(&mut world, "worker").unwrap();
@@ -95,7 +92,7 @@ fn a_violation_keeps_the_errors() {
 
 #[test]
 fn a_change_outside_the_scope_takes_a2_once() {
-    let mut world = working(TEAM_LEVEL, Tier::A2);
+    let mut world = working(LATEST_LEVEL, Tier::A2);
     assert_eq!(leave_scope(&mut world, "fallback"), Err(Refusal::Unauthorized));
     assert_eq!(demotions(&world), []);
     leave_scope(&mut world, "worker").unwrap();
@@ -107,7 +104,7 @@ fn a_change_outside_the_scope_takes_a2_once() {
 
 #[test]
 fn a_violation_below_the_level_costs_nothing() {
-    let mut world = working(USAGE_LEVEL, Tier::A2);
+    let mut world = working(TEAM_LEVEL - 1, Tier::A2);
     leave_scope(&mut world, "worker").unwrap();
     world.raise_level(TEAM_LEVEL);
     assert_eq!(world.state.authority.evidence.measurings.len(), 1);
@@ -116,7 +113,7 @@ fn a_violation_below_the_level_costs_nothing() {
 
 #[test]
 fn a_worker_does_not_answer_for_the_paths_of_another_worker() {
-    let mut world = working(TEAM_LEVEL, Tier::A2);
+    let mut world = working(LATEST_LEVEL, Tier::A2);
     world.report_as("worker", RunActV1::Fail(RunEnd::RateLimited, DebriefV1::default())).unwrap();
     assert_eq!(world.last_run().worker, id("fallback"));
     world.run_until(RunPhase::Executing);
@@ -126,7 +123,7 @@ fn a_worker_does_not_answer_for_the_paths_of_another_worker() {
 
 #[test]
 fn only_a_cost_above_reservation_and_budget_takes_a2() {
-    let mut world = working(TEAM_LEVEL, Tier::A2);
+    let mut world = working(LATEST_LEVEL, Tier::A2);
     let meter = |cost| MeterV1 { program: digest("program"), cost, usage: UsageV1::default() };
     let left = world.mission(WORK).budget - world.mission(WORK).spent;
     for (reserved, cost, expected) in [(1, left, Vec::new()), (0, 1, vec![(id("worker"), Setback::Budget)])] {
@@ -206,10 +203,10 @@ fn prove_rollback(world: &mut World) {
 
 #[test]
 fn a4_needs_releases_and_architecture_and_a5_the_proofs_of_full_autonomy() {
-    let (mut world, _) = earned();
+    let (mut world, _) = earned_at(TEAM_LEVEL - 1);
     let to_a4 = |it: &World| raise_landings(it, Tier::A4);
     assert!(world.state.authority.evidence_for(&to_a4(&world), true).is_ok(), "below the level");
-    world.raise_level(TEAM_LEVEL);
+    world.raise_level(LATEST_LEVEL);
     let no_releases = Missing::Record(id("agent"), ActionClass::ReleasePromote);
     let no_architecture = Missing::Cases(id("agent"), LAND.to_owned(), Shortfall::HighRisk(1));
     assert_eq!(lacks(&world), [no_releases.clone(), no_architecture.clone()]);
@@ -248,7 +245,7 @@ fn a4_needs_releases_and_architecture_and_a5_the_proofs_of_full_autonomy() {
 
 #[test]
 fn raising_the_level_takes_no_tier_and_no_renewal() {
-    let mut world = granted(Tier::A5);
+    let mut world = granted(TEAM_LEVEL - 1, Tier::A5);
     let landings = land_alone(&mut world, 1..=6);
     world.mark_wrong(landings[0]);
     world.raise_level(TEAM_LEVEL);

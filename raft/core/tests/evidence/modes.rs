@@ -74,7 +74,7 @@ fn an_error_during_the_delay_prevents_the_mode() {
 
 #[test]
 fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
-    let mut world = World::with_runner(EVIDENCE_LEVEL);
+    let mut world = World::with_runner();
     world.enrol_as("runner2", ActorKind::Runner);
     world.enrol_as("reviewer", ActorKind::Agent);
     world.make_change(rule_change(|_| {}));

@@ -39,7 +39,7 @@ fn gates(world: &World) -> [GateState; 2] {
 
 #[test]
 fn a_release_passes_gates_review_canary_and_stable_with_and_without_a_rule() {
-    for mut world in [World::with_rule(|_| {}), World::with_measurers(EVIDENCE_LEVEL)] {
+    for mut world in [World::with_rule(|_| {}), World::with_measurers()] {
         for manifest in [release_manifest(), changed_manifest()] {
             let mission = world.open_release(&manifest);
             for gate in RELEASE_GATES {
@@ -144,7 +144,7 @@ pub(crate) fn a_release_has_the_terms_of_the_rule_in_force() {
 
 #[test]
 fn refuses_an_invalid_manifest_or_brief() {
-    let mut world = World::with_measurers(EVIDENCE_LEVEL);
+    let mut world = World::with_measurers();
     let manifests: [(Change<ManifestV1>, _); 11] = [
         (|it| it.artifacts.clear(), BadRelease::Files),
         (|it| it.rollback_plan.bytes = 0, BadRelease::Files),

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn without_a_rule_any_file_promotes_and_persons_read_not_measured() {
-    let mut world = World::with_measurers(EVIDENCE_LEVEL);
+    let mut world = World::with_measurers();
     world.make_change(mode_at(Mode::HumanGated, 0));
     let swap = world.release_swap(&release_manifest(), ReleaseChannel::Stable);
     for proposal in [
@@ -83,7 +83,7 @@ fn refuses_an_invalid_rule() {
 
 #[test]
 fn below_its_level_evidence_leaves_no_leaf_and_an_upgrade_keeps_open_intents() {
-    let mut world = World::with_measurers(EVIDENCE_LEVEL - 1);
+    let mut world = World::with_measurers_at(EVIDENCE_LEVEL - 1);
     for change in [
         rule_change(|_| {}),
         ActionPayload::EvidenceChange(None),
@@ -128,7 +128,7 @@ fn a_production_genesis_can_have_a_valid_rule_from_its_level_on() {
 
 #[test]
 fn a_new_rule_keeps_the_grants_and_voids_a_promotion_without_evidence() {
-    let mut world = World::with_runner(EVIDENCE_LEVEL);
+    let mut world = World::with_runner();
     let promotion = world.commit_change(world.promotion_to(Tier::A4));
     world.make_change(rule_change(|it| *it = EvidenceRuleV1::new(Vec::new())));
     assert_eq!(world.refused(RawCommand::Activate(promotion)), Refusal::EpochFenced);

@@ -38,7 +38,7 @@ fn build(manifest: &ManifestV1) -> EvidenceActV1 {
 
 /// The agent has ordered a build, and these runners have answered.
 fn built_by(runners: &[&str]) -> (World, ManifestV1) {
-    let (mut world, manifest) = (World::with_measurers(RELEASE_BUILD_LEVEL), manifest(with_builders));
+    let (mut world, manifest) = (World::with_measurers(), manifest(with_builders));
     assert_eq!(world.attest("agent", &order(&manifest)), Err(Refusal::NotMeasured), "no rule has the command");
     world.make_change(rule_change(|it| with_builders(&mut it.releases[0])));
     world.attest("agent", &order(&manifest)).unwrap();
@@ -182,7 +182,7 @@ fn a_stop_of_a_builder_voids_its_build_before_and_after_the_mission_opens() {
 
 #[test]
 fn a_gate_passes_only_with_a_value_that_meets_its_threshold() {
-    let mut world = World::with_measurers(RELEASE_BUILD_LEVEL);
+    let mut world = World::with_measurers();
     world.open_release(&manifest(with_metric));
     for value in [None, Some("79.99"), Some("-81"), Some("inf"), Some("8.000000000000000000000")] {
         assert_eq!(world.attest("runner", &measured_gate(&world, value)), Err(Refusal::NotProven), "{value:?}");
@@ -193,7 +193,7 @@ fn a_gate_passes_only_with_a_value_that_meets_its_threshold() {
 #[test]
 fn an_approval_answers_each_threat_and_names_its_model_but_a_rejection_need_not() {
     for (verdict, answers) in [(ReviewVerdict::Approve, &["none found"][..]), (ReviewVerdict::Reject, &[][..])] {
-        let mut world = World::with_measurers(RELEASE_BUILD_LEVEL);
+        let mut world = World::with_measurers();
         world.open_release(&manifest(with_threat));
         let approve = ReviewVerdict::Approve;
         for act in [
@@ -210,7 +210,7 @@ fn an_approval_answers_each_threat_and_names_its_model_but_a_rejection_need_not(
 
 #[test]
 fn below_their_level_builds_metrics_and_threats_leave_no_leaf() {
-    let mut world = World::with_measurers(RELEASE_BUILD_LEVEL - 1);
+    let mut world = World::with_measurers_at(RELEASE_BUILD_LEVEL - 1);
     for change in LATER_TERMS {
         let rule = world.change(rule_change(|it| change(&mut it.releases[0])));
         for command in [world.freeze_command(GOVERNOR, "governor", &rule), draft(&mut world, &manifest(change))] {

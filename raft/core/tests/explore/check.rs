@@ -129,6 +129,7 @@ const BUGS_AND_BROKEN_RULES: &[(Bug, Scenario, Rule)] = &[
     (Bug::AttemptSpentTwice, scenario::LANDINGS_ON_ONE_REF, Rule::Refused),
     (Bug::EpochNotPublished, scenario::LANDINGS_ON_ONE_REF, Rule::Epochs),
     (Bug::GapStopsItsScopeOnly, scenario::RESETS, Rule::I32),
+    (Bug::StopPathUntested, scenario::LANDINGS_ON_ONE_REF, Rule::Proven),
     (Bug::ActivatedAfterItsTime, scenario::CHANGE, Rule::Executor),
 ];
 

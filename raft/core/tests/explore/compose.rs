@@ -122,15 +122,16 @@ impl Composer {
                 digest_of(&(now, epoch, head_and_version, grants, grounds))
             }
             Move::Challenge(w) | Move::Withdraw(w) => digest_of(&(past.goals[*w].intent?, now)),
+            Move::Approve(w) => digest_of(&self.open_challenge(state, &past.goals[*w].intent?)?),
             Move::Authorize(w, _) => {
                 let intent = past.goals[*w].intent?;
                 state.intents.get(&intent)?;
-                digest_of(&(intent, self.open_challenge(state, &intent)))
+                digest_of(&intent)
             }
             Move::AuthorizeAgain(w) | Move::AuthorizeBadly(w, _) => {
                 let intent = past.goals[*w].intent?;
                 state.intents.get(&intent)?;
-                digest_of(&(intent, now, epoch, self.open_challenge(state, &intent)))
+                digest_of(&(intent, now, epoch))
             }
             Move::Claim(w, _) | Move::Report(w, _) => {
                 let goal = &past.goals[*w];
@@ -152,6 +153,7 @@ impl Composer {
                 digest_of(&stored.clone().find(|s| s.attempt_sequence == *a)?.digest())
             }
             Move::Acknowledge(r) => digest_of(&past.reds[*r].latch?),
+            Move::Pulse => digest_of(&now),
             Move::Tick => {
                 let next = self.scenario.point(now) + 1;
                 (next < self.scenario.times.len()).then(|| digest_of(&now))?
@@ -186,6 +188,7 @@ impl Composer {
                 let mut world = World::at(state.clone(), 1_000 * (*w as u64 + 1) + 100);
                 Some(world.challenge_command(past.goals[*w].intent?, &alice()))
             }
+            Move::Approve(w) => self.approve(past.goals[*w].intent?, state),
             Move::Withdraw(w) => self.withdraw(*w, state, past),
             Move::Authorize(w, moment) => self.authorize(past.goals[*w].intent?, *w, state, *moment, None, 200),
             Move::AuthorizeAgain(w) => {
@@ -221,6 +224,7 @@ impl Composer {
                 let world = World::at(state.clone(), 0);
                 Some(world.ack(past.reds[*r].latch?, *r as u64 + 1))
             }
+            Move::Pulse => Some(World::at(state.clone(), 0).pulse(state.clock.state_time)),
             Move::Tick => {
                 let world = World::at(state.clone(), 0);
                 let next = self.scenario.point(world.now()) + 1;
@@ -308,7 +312,6 @@ impl Composer {
         if flaw == Some(Flaw::BeforeTheFreeze) {
             green.issued_at = state.intents.get(&intent)?.frozen_at - 1;
         }
-        let too_few = flaw == Some(Flaw::TwoVotes);
         let sealed = Envelope::seal(world.scope(), &key(SENTINEL), &green);
         let by_quorum = matches!(self.scenario.goals[goal], Goal::Land(..));
         if by_quorum && flaw == Some(Flaw::WrongVariant) {
@@ -319,23 +322,26 @@ impl Composer {
             })));
         }
         if by_quorum {
-            let voters = if too_few { 2 } else { 3 };
+            let voters = if flaw == Some(Flaw::TwoVotes) { 2 } else { 3 };
             let votes = (0..voters).map(|v| world.vote(intent, v, VoteVerdict::Approve));
             let votes = votes.collect();
             let authorization = world.authorization_with_votes(intent, green, votes);
             return Some(RawCommand::Authorize(Box::new(authorization)));
         }
+        Some(RawCommand::AuthorizeHuman(Box::new(command::HumanAuthorization {
+            intent_digest: intent,
+            green: sealed,
+            approvals: Vec::new(),
+            confirmations: Vec::new(),
+        })))
+    }
+
+    fn approve(&self, intent: IntentDigest, state: &Authority) -> Option<RawCommand> {
         let (challenge, counter) = self.open_challenge(state, &intent)?;
         let mut alice = alice();
         let counter = u32::try_from(counter).ok()?;
         alice.authenticator = SoftAuthenticator::es256(&[OWNER + 100; 32], vec![OWNER; 16], counter).ok()?;
-        let approval = world.approve(challenge, &mut alice);
-        Some(RawCommand::AuthorizeHuman(Box::new(command::HumanAuthorization {
-            intent_digest: intent,
-            green: sealed,
-            approvals: if too_few { Vec::new() } else { vec![approval] },
-            confirmations: Vec::new(),
-        })))
+        Some(record(&World::at(state.clone(), 0).approve(challenge, &mut alice)))
     }
 
     fn claim(&self, w: usize, who: Claimer, state: &Authority, past: &Past) -> Option<Envelope> {

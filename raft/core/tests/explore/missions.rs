@@ -285,7 +285,7 @@ fn landing_brief() -> BriefV1 {
 /// number of states with different shapes.
 fn explore(first: BriefV1, bound: &Bound) -> usize {
     // One world applies all acts, so that no nonce or counter is used twice.
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     world.propose_mission(first);
     world.propose_mission(short_brief());
     let mut start = world.state.authority.clone();

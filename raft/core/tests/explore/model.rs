@@ -235,6 +235,9 @@ impl Exploration {
     /// Every step that any party can take on this path, valid or not.
     fn steps(&self, state: &Authority, past: &Past) -> Vec<Move> {
         let mut steps = vec![Move::Tick];
+        if !rules::is_stop_path_proven(state) {
+            steps.push(Move::Pulse);
+        }
         for goal in 0..past.goals.len() {
             self.goal_steps(state, past, goal, &mut steps);
         }
@@ -254,12 +257,12 @@ impl Exploration {
         };
         if let Some(live) = state.intents.get(&intent) {
             let human = !matches!(self.scenario.goals[goal], Goal::Land(..));
-            if human && state.challenges.is_empty() {
-                steps.push(Move::Challenge(goal));
+            if human && state.answers.is_empty() {
+                steps.push(if state.challenges.is_empty() { Move::Challenge(goal) } else { Move::Approve(goal) });
             }
             let moments = self.moments(state, past, history.frozen_at);
             let last = moments.len().saturating_sub(1);
-            // A person approves now. The quorum may use a verdict that was signed earlier.
+            // Only for the quorum, the verdict may have been signed earlier.
             let signed = if human { &moments[last..] } else { &moments[..] };
             steps.extend(signed.iter().map(|m| Move::Authorize(goal, *m)));
             steps.extend([Move::AuthorizeAgain(goal), Move::Withdraw(goal)]);

@@ -261,7 +261,7 @@ fn the_exploration_finds_planted_bugs_in_the_queue() {
 
 /// Tries every order of the steps of a parent, its child and a copy of the parent, while a person may remove one of them.
 fn explore_stack() -> usize {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let changes = [2, 2 + 4, 3];
     let requests = [("agent", 0), ("worker", 1), ("fallback", 2)].map(|(agent, it)| world.ask(agent, changes[it]));
     let mut shapes = HashSet::new();
@@ -403,9 +403,9 @@ impl ReviewPast {
     }
 }
 
-/// Tries every order of the steps of one request at level 11, a harmless change and a harmful change.
+/// Tries every order of the steps of one request, a harmless change and a harmful change.
 fn explore_review() -> usize {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask(UNGRANTED, 2);
     let mut shapes = HashSet::new();
     let mut waiting = VecDeque::from([(world.state.authority.clone(), ReviewPast::default(), Vec::new())]);

@@ -6,6 +6,7 @@ use redlatch_journal::authority::{
     Authority, EffectStage, Intent, IntentStage, LatchState, Transaction, TransactionStage,
 };
 use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{ActionPayload, RedScope, ResetPayload, SovereignActionIntentV1};
 use redlatch_types::{Canonical, TransactionId};
@@ -55,6 +56,8 @@ rules! {
     I36 "M1-I36 each latch has one marker, and no effect comes before it";
     L1 "M1-L1 three of the four verifiers must approve";
     L2 "M1-L2 only the pinned actuator starts a stop";
+    Approved "persons decide only with an approval";
+    Proven "no positive step happens without a recent proof of the stop path";
     Spent "a capability is spent once";
     Reserved "one transaction holds a resource";
     Markers "marker numbers have no gap";
@@ -215,6 +218,10 @@ fn is_first_outcome(state: &Authority, past: &Past, accepted: &Accepted) -> bool
 pub(super) fn epoch(state: &Authority) -> u64 {
     let governance = state.governance.as_ref();
     governance.map_or(0, |g| g.epoch.autonomy_epoch.0)
+}
+
+pub(super) fn is_stop_path_proven(state: &Authority) -> bool {
+    state.clock.state_time <= state.stop_path_proven_at + PROOF_TEST_AGE_MS_MAX
 }
 
 /// Whether a latch or a freeze stops this intent.

@@ -10,7 +10,7 @@ use redlatch_journal::authority::{
     TransactionStage,
 };
 use redlatch_types::event::{Ground, GroundCause};
-use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
+use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, SAFETY_ATTEMPT_TTL_MS};
 use redlatch_types::records::{ActionPayload, RedScope};
 use redlatch_types::{Canonical, Digest};
 
@@ -52,18 +52,14 @@ impl Shape {
             // Cleared between entries. `check_second_step_in_entry` tests steps within one entry.
             stepped: _,
             challenges,
-            // These organisms are below the feature level that tests the stop path. `proof.rs`
-            // tests it.
-            stop_path_proven_at: _,
+            stop_path_proven_at,
             rollbacks,
             // No other decision reads them. `boot.rs` tests them.
             boots: _,
-            // These organisms are below the feature level that records approvals.
-            // `recorded_approvals.rs` tests them.
-            answers: _,
-            // These organisms are below the feature level of missions. `missions.rs` tests them.
+            answers,
+            // No scenario has missions. `missions.rs` tests them.
             missions: _,
-            // These organisms are below the feature level of named checks. `checks.rs` tests them.
+            // The same for named checks. `checks.rs` tests them.
             checks: _,
             // The same for the reports of gates. `gates.rs` tests them.
             gates: _,
@@ -71,7 +67,7 @@ impl Shape {
             block_receipts: _,
             // These organisms have no evidence rule and no release.
             evidence: _,
-            // They are below the feature level of these two. `heads.rs` and `scope.rs` test them.
+            // No scenario has a rollback or a runner. `heads.rs` and `scope.rs` test them.
             undone: _,
             trusted_since: _,
             // The same for declined landings. `declined_work.rs` tests them.
@@ -98,6 +94,7 @@ impl Shape {
             epoch: governance.epoch.autonomy_epoch.0,
         };
         form.governance(governance);
+        form.expiry(stop_path_proven_at + PROOF_TEST_AGE_MS_MAX + 1);
         for goal in &past.goals {
             let Some(digest) = goal.intent else {
                 form.tag(b'?');
@@ -110,6 +107,7 @@ impl Shape {
             let open_challenges = challenges.values();
             let mut open_challenges = open_challenges.filter(|c| c.binding.intent_digest == digest);
             form.tag(open_challenges.next().map_or(b'-', |_| b'a'));
+            form.flag(answers.contains_key(&digest));
         }
         form.tag(b'R');
         for resource in resources.values() {

@@ -11,6 +11,8 @@ pub(super) enum Move {
     Freeze(usize),
     /// A challenge is issued to a person.
     Challenge(usize),
+    /// The person approves, and the journal records it.
+    Approve(usize),
     /// Honest parties decide, with a verdict signed at this moment.
     Authorize(usize, Moment),
     /// Honest parties decide again, with another verdict.
@@ -45,6 +47,8 @@ pub(super) enum Move {
     Acknowledge(usize),
     /// Time moves to the next point.
     Tick,
+    /// Sentinel and actuator prove the stop path.
+    Pulse,
     /// A command that was accepted before arrives again.
     Again(Box<Move>),
 }
@@ -121,6 +125,7 @@ impl fmt::Display for Move {
         match self {
             Move::Freeze(w) => write!(f, "freeze intent {}", n(w)),
             Move::Challenge(w) => write!(f, "challenge a person about intent {}", n(w)),
+            Move::Approve(w) => write!(f, "a person approves intent {}", n(w)),
             Move::Authorize(w, m) => {
                 write!(f, "authorize intent {} by a verdict of time {} and epoch {}", n(w), m.point, m.epoch)
             }
@@ -147,6 +152,7 @@ impl fmt::Display for Move {
             Move::FinishSafety(r, a) => write!(f, "finish the stop of RED {}, attempt {a}", n(r)),
             Move::Acknowledge(r) => write!(f, "acknowledge RED {}", n(r)),
             Move::Tick => f.write_str("time moves on"),
+            Move::Pulse => f.write_str("prove the stop path"),
             Move::Again(step) => write!(f, "again: {step}"),
         }
     }

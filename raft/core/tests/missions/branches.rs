@@ -17,7 +17,7 @@ fn contract_digest(world: &World, mission: MissionNumber) -> Option<Digest> {
 
 #[test]
 pub(crate) fn ksp_g3_one_cause_has_one_open_branch() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let noticed = BranchV1 { is_blocking: false, ..blocker("flaky-test") };
     open(&mut world, mission, &noticed);
@@ -31,7 +31,7 @@ pub(crate) fn ksp_g3_one_cause_has_one_open_branch() {
 
 #[test]
 fn ksp_g4_only_the_deepest_branch_is_active() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let causes = ["a", "b", "c"];
     let branches = causes.map(|cause| BranchV1 {
@@ -54,7 +54,7 @@ fn ksp_g4_only_the_deepest_branch_is_active() {
 
 #[test]
 fn branches_are_nested_up_to_a_limit() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     for n in 0..MISSION_NESTED_BRANCHES_MAX {
         open(&mut world, mission, &blocker(&format!("cause-{n}")));
@@ -66,7 +66,7 @@ fn branches_are_nested_up_to_a_limit() {
 
 #[test]
 fn a_mission_has_a_limited_number_of_open_branches() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let noticed = |n: usize| BranchV1 { is_blocking: false, ..blocker(&format!("cause-{n}")) };
     for n in 0..MISSION_BRANCHES_MAX {
@@ -81,7 +81,7 @@ fn a_mission_has_a_limited_number_of_open_branches() {
 
 #[test]
 fn ksp_g4_a_founder_unblocks_a_branch_that_then_stays_open() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     open(&mut world, mission, &blocker("flaky-test"));
     alice_says(&mut world, mission, MissionDecision::Unblock(1));
@@ -96,7 +96,7 @@ fn ksp_g4_a_founder_unblocks_a_branch_that_then_stays_open() {
 
 #[test]
 pub(crate) fn ksp_g5_a_branch_returns_to_the_claim_that_it_interrupted() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     let claimed = candidate(&world);
@@ -109,7 +109,7 @@ pub(crate) fn ksp_g5_a_branch_returns_to_the_claim_that_it_interrupted() {
 
 #[test]
 pub(crate) fn ksp_g5_a_moved_ref_starts_a_new_attempt() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     let claimed = candidate(&world);
@@ -125,7 +125,7 @@ pub(crate) fn ksp_g5_a_moved_ref_starts_a_new_attempt() {
 /// The outcome of the landing arrives while the branch is open.
 #[test]
 fn ksp_g5_a_landing_on_its_way_counts_for_the_interrupted_step() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);
@@ -143,7 +143,7 @@ fn ksp_g5_a_landing_on_its_way_counts_for_the_interrupted_step() {
 
 #[test]
 fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let manual_work = question(BranchKind::ToolGap, 0);
     let read_consent = BranchV1 { kind: BranchKind::Consent, ..blocker("login") };
@@ -166,7 +166,7 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
 
 #[test]
 pub(crate) fn ksp_g13_spending_stays_within_the_budget_that_a_person_agreed_to() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let spend = |amount| MissionActV1::Spend(amount, Text::lossy("a domain"));
     world.act(mission, spend(60));
@@ -186,7 +186,7 @@ pub(crate) fn ksp_g13_spending_stays_within_the_budget_that_a_person_agreed_to()
 /// A node could otherwise show a person another kind of question than the one that is signed.
 #[test]
 fn prd_n15_the_question_contains_the_kind_of_the_branch() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let questions = [BranchKind::Consent, BranchKind::Judgement].map(|kind| {
         open(&mut world, mission, &question(kind, 0));

@@ -1,5 +1,6 @@
 //! How missions end, and what no mission may do.
 
+use redlatch_journal::development::genesis_at;
 use redlatch_journal::registry::MISSION_LEVEL;
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
@@ -22,7 +23,7 @@ pub(super) fn last_packet(world: &World) -> ClosePacketV1 {
 
 #[test]
 pub(crate) fn ksp_g6_no_success_over_an_open_branch() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     prove_all(&mut world, mission);
     open(&mut world, mission, &blocker("late-doubt"));
@@ -37,7 +38,7 @@ pub(crate) fn ksp_g6_no_success_over_an_open_branch() {
 #[test]
 fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
     for disposition in [MissionDisposition::Failed, MissionDisposition::Cancelled, MissionDisposition::Superseded] {
-        let mut world = World::with_missions();
+        let mut world = World::with_runner();
         let mission = world.start_mission(brief());
         world.propose_mission(BriefV1 { supersedes_optional: Some(mission), ..brief() });
         open(&mut world, mission, &blocker("late-doubt"));
@@ -50,7 +51,7 @@ fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
 
 #[test]
 fn ksp_g6_the_close_packet_says_what_the_mission_leaves() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let spend = MissionActV1::Spend(60, Text::lossy("a domain"));
     world.act(mission, spend);
@@ -69,7 +70,7 @@ fn ksp_g6_the_close_packet_says_what_the_mission_leaves() {
 #[test]
 fn ksp_g6_of_a_blocker_and_a_completion_the_first_counts() {
     for blocker_first in [true, false] {
-        let mut world = World::with_missions();
+        let mut world = World::with_runner();
         let mission = world.start_mission(brief());
         prove_all(&mut world, mission);
         let branch = MissionActV1::Branch(Box::new(blocker("late-doubt")));
@@ -88,7 +89,7 @@ fn ksp_g6_of_a_blocker_and_a_completion_the_first_counts() {
 
 #[test]
 pub(crate) fn ksp_g7_no_success_without_the_reset_proof() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     prove_tests(&mut world, mission);
@@ -107,7 +108,7 @@ pub(crate) fn ksp_g7_no_success_without_the_reset_proof() {
 
 #[test]
 fn ksp_g7_without_reset_steps_the_founder_signs_that_and_the_packet_cites_it() {
-    let mut world = World::with_runner(TEAM_LEVEL);
+    let mut world = World::with_runner();
     let mission = world.propose_mission(short_brief());
     let statement = world.mission(mission).scope.no_reset_statement();
     let mut silent = world.mission(mission).clone();
@@ -128,7 +129,7 @@ fn ksp_g7_without_reset_steps_the_founder_signs_that_and_the_packet_cites_it() {
 
 #[test]
 fn ksp_g7_a_packet_cites_no_statement_that_no_founder_has_signed() {
-    let mut world = World::with_runner(TEAM_LEVEL);
+    let mut world = World::with_runner();
     let draft = world.propose_mission(short_brief());
     world.act(draft, MissionActV1::Cancel);
     assert_eq!(last_packet(&world).proofs, [None, None]);
@@ -140,7 +141,7 @@ fn ksp_g7_a_packet_cites_no_statement_that_no_founder_has_signed() {
 
 #[test]
 fn ksp_g7_a_brief_from_before_level_11_keeps_its_question_and_its_packet() {
-    let mut world = World::with_runner(TEAM_LEVEL - 1);
+    let mut world = World::with_runner_at(TEAM_LEVEL - 1);
     let mission = world.propose_mission(short_brief());
     let signed_before = world.alice_answers(mission, MissionDecision::Confirm);
     world.raise_level(TEAM_LEVEL);
@@ -152,7 +153,7 @@ fn ksp_g7_a_brief_from_before_level_11_keeps_its_question_and_its_packet() {
 
 #[test]
 fn ksp_g7_the_end_of_a_mission_ends_its_intents() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);
@@ -165,7 +166,7 @@ fn ksp_g7_the_end_of_a_mission_ends_its_intents() {
 
 #[test]
 pub(crate) fn ksp_g7_an_effect_without_outcome_prevents_the_end() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);
@@ -181,7 +182,7 @@ pub(crate) fn ksp_g7_an_effect_without_outcome_prevents_the_end() {
 
 #[test]
 fn ksp_g11_every_event_of_a_mission_is_a_leaf_without_gaps() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     prove_all(&mut world, mission);
     world.act(mission, complete());
@@ -197,7 +198,7 @@ fn ksp_g11_every_event_of_a_mission_is_a_leaf_without_gaps() {
 /// The export writes the records from the leaves, so the state needs only their number.
 #[test]
 pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let cancelled = world.propose_mission(brief());
     let open = world.start_mission(brief());
     world.act(cancelled, MissionActV1::Cancel);
@@ -220,7 +221,7 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
 
 #[test]
 pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let with_more = BriefV1 { places: vec![id("another-host"), id("repo")], ..brief() };
     let mission = world.start_mission(with_more);
     world.land_for(mission, NO_COMMIT, 1);
@@ -250,7 +251,7 @@ fn payment(world: &World, reference: &str) -> ProposalV1 {
 /// Nothing lifts this rule: neither a mode, an enrolled realm nor a person's decision.
 #[test]
 pub(crate) fn ksp_g14_effects_on_money_are_refused() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     for subject in world.governance_mut().subjects.values_mut() {
         subject.scopes.push(id("money/books"));
     }
@@ -266,7 +267,7 @@ pub(crate) fn ksp_g14_effects_on_money_are_refused() {
 /// Below the feature level of missions, an intent on money can be frozen.
 #[test]
 fn ksp_g14_an_older_intent_on_money_is_never_decided() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let older = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let live = world.state.authority.intents.get_mut(&older);
     let intent = &mut live.expect("the intent must be live").intent;
@@ -283,9 +284,7 @@ fn ksp_g14_an_older_intent_on_money_is_never_decided() {
 fn ksp_g14_an_older_effect_on_money_is_never_claimed() {
     let mut parties = parties();
     parties.repository = id("money/books");
-    let mut world = World::with_parties(parties, MISSION_LEVEL - 1);
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
+    let mut world = World::founded_by(&genesis_at(parties, MISSION_LEVEL - 1));
     let [claimed, waiting] = [MAIN, "refs/heads/next"].map(|reference| {
         let proposal = payment(&world, reference);
         let frozen = world.freeze_command(AGENT, "agent", &proposal);
@@ -303,7 +302,7 @@ fn ksp_g14_an_older_effect_on_money_is_never_claimed() {
 /// Below the feature level of missions, any intent can have the name of a later mission.
 #[test]
 fn an_older_intent_with_the_name_of_a_draft_goes_on() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let older = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let live = world.state.authority.intents.get_mut(&older);
     let intent = &mut live.expect("the intent must be live").intent;

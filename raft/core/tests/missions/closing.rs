@@ -1,22 +1,17 @@
 //! An end without success waits for the cleanup, and a mere record voids no answer.
 
-use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS};
+use redlatch_types::limits::{CLOSING_LEVEL, LATEST_LEVEL, RUN_GRACE_SECONDS};
 
 use super::close::{FAILED, last_packet};
 use super::panels::with_panel_terms;
 use super::red::{order_rollback, report_failure};
-use super::runs::{OPEN_PHASES, duties, ends, run_in, stall};
+use super::runs::{OPEN_PHASES, duties, ends, run_at_level, run_in, stall};
 use super::*;
 
 const WAIVED: MissionDecision = MissionDecision::WaiveCleanup(MissionDisposition::Cancelled);
 
-fn at_closing_level(mut world: World) -> World {
-    world.raise_level(CLOSING_LEVEL);
-    world
-}
-
 fn opened(brief: BriefV1) -> World {
-    let mut world = at_closing_level(World::with_crew());
+    let mut world = World::with_crew();
     world.start_mission(brief);
     world
 }
@@ -56,7 +51,7 @@ pub(crate) fn ksp_g7_an_end_without_success_waits_for_the_reset() {
 
 #[test]
 pub(crate) fn a_closing_mission_ends_its_intents_and_starts_nothing() {
-    let mut world = at_closing_level(run_in(RunPhase::MergeWait));
+    let mut world = run_in(RunPhase::MergeWait);
     let landing = world.freeze_run().unwrap();
     world.prepare(landing);
     world.act(WORK, give_up());
@@ -71,7 +66,7 @@ pub(crate) fn a_closing_mission_ends_its_intents_and_starts_nothing() {
 #[test]
 fn ksp_g7_a_close_ends_the_run_at_once_and_waits_for_its_checkout() {
     for phase in &OPEN_PHASES[1..] {
-        let mut world = at_closing_level(run_in(*phase));
+        let mut world = run_in(*phase);
         alice_says(&mut world, WORK, FAILED);
         assert_eq!(ends(&world), [RunEnd::Interrupted]);
         assert_eq!((duties(&world, "worker"), duties(&world, "reviewer")), (vec![DutyKind::Clean], vec![]));
@@ -100,11 +95,10 @@ fn a_close_ends_the_panel_and_opens_no_other() {
 
 #[test]
 fn the_close_packet_says_what_a_founder_has_waived() {
-    let mut running = run_in(RunPhase::Executing);
+    let mut running = run_at_level(CLOSING_LEVEL - 1, RunPhase::Executing);
     assert_eq!(refused_answer(&mut running, WAIVED), Refusal::FeatureLevel);
-    for (mut world, steps, workers) in
-        [(at_closing_level(running), vec![], vec![id("worker")]), (opened(brief()), vec![3], vec![])]
-    {
+    running.raise_level(LATEST_LEVEL);
+    for (mut world, steps, workers) in [(running, vec![], vec![id("worker")]), (opened(brief()), vec![3], vec![])] {
         let success = MissionDecision::WaiveCleanup(MissionDisposition::Complete);
         assert_eq!(refused_answer(&mut world, success), Refusal::WrongState);
         alice_says(&mut world, WORK, WAIVED);
@@ -115,7 +109,7 @@ fn the_close_packet_says_what_a_founder_has_waived() {
 
 #[test]
 pub(crate) fn only_a_founder_ends_a_stopped_closing_mission() {
-    let mut world = at_closing_level(run_in(RunPhase::Executing));
+    let mut world = run_in(RunPhase::Executing);
     world.act(WORK, give_up());
     world.latch(Outbox::new().red(&world, &RedScope::Mission(WORK.id())));
     world.report_as("worker", RunActV1::Clean).unwrap();
@@ -142,11 +136,11 @@ pub(crate) fn ksp_g6_giving_up_over_a_blocker_asks_a_founder() {
 
 #[test]
 pub(crate) fn an_answer_outlives_records_and_no_other_answer() {
-    let mut world = run_in(RunPhase::Review);
+    let mut world = run_at_level(CLOSING_LEVEL - 1, RunPhase::Review);
     let early = world.alice_answers(WORK, FAILED);
     world.act(WORK, note());
     assert_eq!(world.refused(early), Refusal::StaleHead, "below the level");
-    let mut world = at_closing_level(world);
+    world.raise_level(LATEST_LEVEL);
     let answer = world.alice_answers(WORK, FAILED);
     let meter = MeterV1 { program: digest("program"), cost: 1, usage: UsageV1::default() };
     for act in [RunActV1::Reserve(meter.clone()), RunActV1::Settle(meter), RunActV1::NoVerdict(Text::lossy("no key"))] {
@@ -189,7 +183,7 @@ fn a_declined_give_up_renews_no_deadline() {
 
 #[test]
 fn an_unblocked_rollback_does_not_keep_a_closing_mission() {
-    let mut world = at_closing_level(run_in(RunPhase::MergeWait));
+    let mut world = run_in(RunPhase::MergeWait);
     let landing = world.freeze_run().unwrap();
     let landed = world.finish_landing(landing);
     world.act(WORK, give_up());

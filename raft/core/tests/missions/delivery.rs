@@ -1,7 +1,6 @@
-//! Feature level 9: a mission proves what it delivers, records failures, and does nothing under a stop.
+//! A mission proves what it delivers, records failures, and does nothing under a stop.
 
 use redlatch_journal::replay::decide_again;
-use redlatch_types::limits::CHECK_LEVEL;
 
 use super::*;
 
@@ -27,7 +26,7 @@ fn next(world: &World, mission: MissionNumber) -> (Option<usize>, Option<NextAct
 
 #[test]
 pub(crate) fn a_command_that_passed_on_another_commit_is_repeated_on_the_landed_one() {
-    let mut world = World::with_runner(CHECK_LEVEL);
+    let mut world = World::with_runner();
     let mut tests_first = brief();
     tests_first.steps.swap(0, 1);
     let mission = world.start_mission(tests_first);
@@ -47,7 +46,7 @@ pub(crate) fn a_command_that_passed_on_another_commit_is_repeated_on_the_landed_
 
 #[test]
 fn a_voided_receipt_never_counts_again() {
-    let mut world = World::with_runner(CHECK_LEVEL);
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landed = world.land_for(mission, NO_COMMIT, 1);
     let receipt = verified(&mut world, mission, 1, |_| {});
@@ -67,7 +66,7 @@ fn a_voided_receipt_never_counts_again() {
 
 #[test]
 fn a_failure_is_recorded_and_the_agent_claims_again_or_gives_up() {
-    let mut world = World::with_runner(CHECK_LEVEL);
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     let as_failure = |evidence| match evidence {
@@ -88,7 +87,7 @@ fn a_failure_is_recorded_and_the_agent_claims_again_or_gives_up() {
 
 #[test]
 fn the_agent_of_a_stopped_mission_neither_spends_nor_gives_up_nor_lands_on_its_refs() {
-    let mut world = World::with_runner(CHECK_LEVEL);
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let earlier = world.freeze_landing(MAIN, NO_COMMIT, 1);
     world.latch(Outbox::new().red(&world, &RedScope::Mission(mission.id())));

@@ -25,7 +25,7 @@ fn queue(authority: &Authority) -> Vec<MissionNumber> {
 
 #[test]
 pub(crate) fn ksp_g1_of_two_missions_in_one_entry_one_takes_the_slot() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.propose_mission(brief());
     let second = world.propose_mission(brief());
     let race = [second, first].map(|it| world.alice_answers(it, MissionDecision::Confirm));
@@ -37,7 +37,7 @@ pub(crate) fn ksp_g1_of_two_missions_in_one_entry_one_takes_the_slot() {
 
 #[test]
 fn ksp_g1_the_oldest_mission_that_is_ready_takes_the_free_slot() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.start_mission(brief());
     let stopped = world.start_mission(brief());
     let late = world.propose_mission(brief());
@@ -56,7 +56,7 @@ fn ksp_g1_the_oldest_mission_that_is_ready_takes_the_free_slot() {
 
 #[test]
 fn a_mission_of_a_revoked_agent_opens_only_for_another_agent() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
     agent.expect("the agent must be enrolled").revoked_at_optional = Some(START);
@@ -70,7 +70,7 @@ fn a_mission_of_a_revoked_agent_opens_only_for_another_agent() {
 
 #[test]
 fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     type Change = fn(&mut BriefV1);
     let cases: [(Change, MissingField); 12] = [
         (|it| it.goal = LongText::default(), MissingField::Goal),
@@ -98,7 +98,7 @@ fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
 
 #[test]
 fn a_readiness_record_needs_filled_entries_time_and_a_covered_cost() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     type Change = fn(&mut ReadinessV1);
     let cases: [(Change, Refusal); 4] = [
@@ -117,7 +117,7 @@ fn a_readiness_record_needs_filled_entries_time_and_a_covered_cost() {
 
 #[test]
 fn ksp_g8_only_a_new_mission_changes_a_confirmed_scope() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let old = world.start_mission(brief());
     let scope = world.mission(old).scope.clone();
     let superseded = || MissionDecision::Close(MissionDisposition::Superseded);
@@ -134,7 +134,7 @@ fn ksp_g8_only_a_new_mission_changes_a_confirmed_scope() {
 /// The scope is locked once the mission is in the queue.
 #[test]
 fn ksp_g15_only_a_person_locks_a_scope() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let again = ready_until(&world, MINUTE);
     world.act(mission, MissionActV1::Ready(again));
@@ -151,10 +151,10 @@ fn only_missions_land_on_the_refs_that_the_constitution_lists() {
         let main = ResourceScope { repository: id("repo"), ref_prefix: Text::lossy(MAIN) };
         world.amendment(|it| it.mission_refs = vec![main])
     };
-    let mut earlier = World::with_proven_stop_path(MISSION_LEVEL - 1);
+    let mut earlier = World::at_level(MISSION_LEVEL - 1);
     let amendment = listed(&earlier);
     assert_eq!(earlier.refused_change(amendment), Refusal::FeatureLevel);
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let amendment = listed(&world);
     world.make_change(amendment);
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
@@ -168,7 +168,7 @@ fn only_missions_land_on_the_refs_that_the_constitution_lists() {
 
 #[test]
 fn prd_n04_of_two_briefs_for_one_number_one_is_stale() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let new = || MissionActV1::New(Box::new(brief()));
     let first = world.act_command(AGENT, "agent", MissionNumber(1), new());
     let second = world.act_command(OTHER_AGENT, "other", MissionNumber(1), new());
@@ -179,7 +179,7 @@ fn prd_n04_of_two_briefs_for_one_number_one_is_stale() {
 
 #[test]
 fn one_agent_alone_cannot_take_all_places() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let new = || MissionActV1::New(Box::new(brief()));
     let most = MISSION_DRAFTS_PER_SUBJECT_MAX as u64;
     for number in 1..=most {
@@ -195,7 +195,7 @@ fn one_agent_alone_cannot_take_all_places() {
 
 #[test]
 fn an_organism_has_a_limited_number_of_live_missions() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.start_mission(brief());
     let most = MISSIONS_LIVE_MAX as u64;
     let missions = world.state.authority.missions.as_mut();
@@ -230,7 +230,7 @@ fn a_brief_has_a_limited_number_of_steps() {
 
 #[test]
 fn the_texts_of_a_command_have_a_limited_size() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let text = LongText::lossy(&"x".repeat(1_024));
     let most = MISSION_BYTES_MAX / 1_024;
@@ -245,10 +245,10 @@ fn the_texts_of_a_command_have_a_limited_size() {
 /// Earlier builds cannot read these commands, so they write no audit line for them.
 #[test]
 fn writes_no_leaf_about_missions_below_their_feature_level() {
-    let mut later = World::with_missions();
+    let mut later = World::with_runner();
     let mission = later.propose_mission(short_brief());
     let new = MissionActV1::New(Box::new(brief()));
-    let mut world = World::with_proven_stop_path(MISSION_LEVEL - 1);
+    let mut world = World::at_level(MISSION_LEVEL - 1);
     let commands = [
         world.act_command(AGENT, "agent", MissionNumber(1), new),
         later.alice_answers(mission, MissionDecision::Confirm),
@@ -264,7 +264,7 @@ fn writes_no_leaf_about_missions_below_their_feature_level() {
 
 #[test]
 fn an_agent_cancels_a_draft_and_no_confirmed_mission() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let draft = world.propose_mission(brief());
     world.act(draft, MissionActV1::Cancel);
     assert!(world.state.authority.mission(draft).is_none());

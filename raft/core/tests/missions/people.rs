@@ -7,7 +7,7 @@ use super::*;
 
 /// A brief with Bob as a contact, and Bob's authenticator. Bob's key may decide nothing.
 fn world_with_contact() -> (World, Person, BriefV1) {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let keys = world.governance_mut().human_keys.values_mut();
     for stored in keys.filter(|it| it.key.subject_id.as_str() == "bob") {
         stored.key.scopes.clear();
@@ -58,7 +58,7 @@ fn ksp_g9_a_founder_alone_does_not_confirm_for_a_contact() {
 
 #[test]
 fn a_no_before_the_start_asks_for_a_new_readiness_record() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.start_mission(brief());
     let second = world.start_mission(brief());
     alice_says(&mut world, second, MissionDecision::Decline);
@@ -70,7 +70,7 @@ fn a_no_before_the_start_asks_for_a_new_readiness_record() {
 
 #[test]
 fn a_no_to_a_claim_starts_a_new_attempt() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     prove_notes(&mut world, mission);
     world.claim_value(mission, digest("README"));
@@ -86,7 +86,7 @@ fn a_no_to_a_claim_starts_a_new_attempt() {
 
 #[test]
 pub(crate) fn prd_n03_another_agent_cannot_extend_a_mission() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let spend = || MissionActV1::Spend(1, Text::lossy("a domain"));
     let foreign = world.act_command(OTHER_AGENT, "other", mission, spend());
@@ -113,7 +113,7 @@ fn ksp_g9_a_contact_cannot_give_the_work_away() {
 
 #[test]
 pub(crate) fn prd_n14_a_repeat_with_an_old_head_changes_nothing() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let spend = || MissionActV1::Spend(60, Text::lossy("a domain"));
     let first = world.act_command(AGENT, "agent", mission, spend());
@@ -126,7 +126,7 @@ pub(crate) fn prd_n14_a_repeat_with_an_old_head_changes_nothing() {
 
 #[test]
 fn prd_n14_an_answer_counts_once() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let answer = world.alice_answers(mission, MissionDecision::Confirm);
     world.ok(answer.clone());
@@ -136,7 +136,7 @@ fn prd_n14_an_answer_counts_once() {
 /// An answer to a question that has changed since.
 #[test]
 pub(crate) fn prd_n15_an_answer_to_another_question_is_refused() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let question = digest("another scope");
     let answer = world.answer_to(question, mission, &mut alice(), MissionDecision::Confirm);
@@ -158,7 +158,7 @@ pub(crate) fn prd_n15_an_answer_to_another_question_is_refused() {
 /// The brief names the first agent only.
 #[test]
 fn prd_n15_the_question_about_the_scope_contains_the_agent() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let asked = world.mission(mission).question(&MissionDecision::Confirm);
     world.act(mission, MissionActV1::Assign(id("other")));
@@ -168,7 +168,7 @@ fn prd_n15_the_question_about_the_scope_contains_the_agent() {
 
 #[test]
 fn prd_n15_a_signed_answer_cannot_be_altered() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let signed = world.mission_answer(mission, &mut alice(), MissionDecision::Confirm);
     type Change = fn(&mut MissionAnswerV1);
@@ -188,7 +188,7 @@ fn prd_n15_a_signed_answer_cannot_be_altered() {
 
 #[test]
 fn prd_n16_a_revoked_key_answers_nothing() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let answer = world.alice_answers(mission, MissionDecision::Confirm);
     for stored in world.governance_mut().human_keys.values_mut() {
@@ -199,7 +199,7 @@ fn prd_n16_a_revoked_key_answers_nothing() {
 
 #[test]
 pub(crate) fn prd_n20_a_person_never_judges_their_own_work() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     prove_notes(&mut world, mission);
     world.act(mission, MissionActV1::Assign(id("alice")));
@@ -214,7 +214,7 @@ pub(crate) fn prd_n20_a_person_never_judges_their_own_work() {
 /// person can end the mission any more.
 #[test]
 fn a_person_ends_a_mission_that_has_too_many_events() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     let missions = world.state.authority.missions.as_mut();
     let live = missions.and_then(|it| it.live.get_mut(&mission));

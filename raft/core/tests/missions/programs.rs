@@ -1,15 +1,10 @@
 //! What programs spend, which hosts they ask for, and reviewers that fail.
 
-use redlatch_types::limits::{TEAM_LEVEL, USAGE_LEVEL, VERDICT_TRIES_MAX};
+use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL, USAGE_LEVEL, VERDICT_TRIES_MAX};
 
 use super::panels::{panel, seal, with_panel};
-use super::runs::{duties, ends, run_in, stall};
+use super::runs::{duties, ends, run_at_level, run_in, stall};
 use super::*;
-
-fn at_usage_level(mut world: World) -> World {
-    world.raise_level(USAGE_LEVEL);
-    world
-}
 
 fn meter(program: &str, cost: u64) -> MeterV1 {
     MeterV1 { program: digest(program), cost, usage: UsageV1 { input_tokens: 7, ..UsageV1::default() } }
@@ -33,9 +28,9 @@ fn fail_all_tries(world: &mut World, id: Digest, service: &str) {
 
 #[test]
 pub(crate) fn a_reservation_needs_budget_and_its_rest_returns() {
-    let mut world = run_in(RunPhase::Executing);
+    let mut world = run_at_level(USAGE_LEVEL - 1, RunPhase::Executing);
     assert_eq!(reserve(&mut world, "worker", 1), Err(Refusal::FeatureLevel));
-    let mut world = at_usage_level(world);
+    world.raise_level(LATEST_LEVEL);
     let all = left(&world);
     assert_eq!(reserve(&mut world, "reviewer", 1), Err(Refusal::WrongState));
     assert_eq!(reserve(&mut world, "worker", all + 1), Err(Refusal::BudgetExceeded));
@@ -53,7 +48,7 @@ pub(crate) fn a_reservation_needs_budget_and_its_rest_returns() {
 
 #[test]
 fn the_reservation_of_a_lost_program_stays_spent() {
-    let mut world = at_usage_level(run_in(RunPhase::Review));
+    let mut world = run_in(RunPhase::Review);
     let all = left(&world);
     reserve(&mut world, "reviewer", 5).unwrap();
     world.report_as("reviewer", RunActV1::Reserve(meter("second", 2))).unwrap();
@@ -63,7 +58,7 @@ fn the_reservation_of_a_lost_program_stays_spent() {
 
 #[test]
 fn a_red_refuses_a_reservation_and_records_what_was_used() {
-    let mut world = at_usage_level(run_in(RunPhase::Executing));
+    let mut world = run_in(RunPhase::Executing);
     let mut used = meter("first", 5);
     used.usage.traffic.contacted.insert(id("unlisted.example"));
     assert_eq!(world.report_as("worker", RunActV1::Reserve(used.clone())), Err(Refusal::Unauthorized));
@@ -78,7 +73,7 @@ fn a_red_refuses_a_reservation_and_records_what_was_used() {
 #[test]
 fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
     for (phase, service) in [(RunPhase::Executing, "worker"), (RunPhase::Review, "reviewer")] {
-        let mut world = at_usage_level(run_in(phase));
+        let mut world = run_in(phase);
         assert_eq!(world.report_as("fallback", RunActV1::OverBudget(500)), Err(Refusal::WrongState));
         world.report_as(service, RunActV1::OverBudget(500)).unwrap();
         assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
@@ -92,9 +87,9 @@ fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
 
 #[test]
 fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
-    let mut world = at_usage_level(run_in(RunPhase::Executing));
+    let mut world = run_at_level(TEAM_LEVEL - 1, RunPhase::Executing);
     assert_eq!(world.report_as("worker", RunActV1::OverBudget(0)), Err(Refusal::Incomplete));
-    world.raise_level(TEAM_LEVEL);
+    world.raise_level(LATEST_LEVEL);
     let budget = world.mission(WORK).budget;
     world.report_as("worker", RunActV1::OverBudget(0)).unwrap();
     assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
@@ -106,7 +101,7 @@ fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
 
 #[test]
 fn the_members_of_a_panel_share_the_budget() {
-    let mut world = at_usage_level(with_panel(work_contract(|_| {})));
+    let mut world = with_panel(work_contract(|_| {}));
     let (panel, all) = (panel(&world), RunActV1::Reserve(meter("first", left(&world))));
     world.report_about(panel, "worker", all.clone()).unwrap();
     assert_eq!(world.report_about(panel, "fallback", all), Err(Refusal::BudgetExceeded));
@@ -116,7 +111,7 @@ fn the_members_of_a_panel_share_the_budget() {
 
 #[test]
 fn a_reviewer_calls_a_founder_after_its_last_try() {
-    let mut world = at_usage_level(run_in(RunPhase::Review));
+    let mut world = run_in(RunPhase::Review);
     let run = world.last_run().id;
     fail_all_tries(&mut world, run, "reviewer");
     assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::NoVerdict], Some(Stall::NoVerdict)));
@@ -129,7 +124,7 @@ fn a_reviewer_calls_a_founder_after_its_last_try() {
 #[test]
 fn a_panel_goes_on_without_a_failed_member_while_two_are_left() {
     for answers in [true, false] {
-        let mut world = at_usage_level(with_panel(work_contract(|_| {})));
+        let mut world = with_panel(work_contract(|_| {}));
         let panel = panel(&world);
         fail_all_tries(&mut world, panel, "other");
         seal(&mut world, "worker", "worker").unwrap();
@@ -145,7 +140,7 @@ fn a_panel_goes_on_without_a_failed_member_while_two_are_left() {
 
 #[test]
 fn the_review_of_a_release_has_a_budget_and_a_last_try() {
-    let mut world = at_usage_level(World::with_rule(|_| {}));
+    let mut world = World::with_rule(|_| {});
     world.open_release(&release_manifest());
     let review = release_manifest().digest();
     let reserve = |world: &mut World| world.report_about(review, "reviewer", RunActV1::Reserve(meter("first", 50)));

@@ -6,7 +6,7 @@ use super::*;
 
 /// A mission whose agent claims that the notes have this content.
 fn world_with_claim() -> (World, MissionNumber) {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     world.claim_value(mission, digest("content"));
     (world, mission)
@@ -65,7 +65,7 @@ pub(crate) fn ksp_g2_only_listed_runners_verify() {
 
 #[test]
 fn ksp_p2_a_readback_without_a_claim_proves_nothing() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     let reading = world.readback(mission, &short_brief().steps[0], digest("content"));
     assert_eq!(world.refused(reading), Refusal::NotProven);
@@ -92,7 +92,7 @@ fn prd_n16_refuses_a_revoked_runner_and_a_readback_for_another_organism() {
 
 #[test]
 pub(crate) fn ksp_g2_a_gate_receipt_proves_only_its_contract_and_commit() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     let claimed = candidate(&world);
@@ -116,7 +116,7 @@ pub(crate) fn ksp_g2_a_gate_receipt_proves_only_its_contract_and_commit() {
 /// The work starts again after a ref has moved, so the command must run again too.
 #[test]
 fn ksp_g5_a_gate_receipt_from_an_earlier_attempt_proves_nothing() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
     let earlier = world.command_passed(mission, "make test");
@@ -133,7 +133,7 @@ fn ksp_g5_a_gate_receipt_from_an_earlier_attempt_proves_nothing() {
 /// What was spent once is refused.
 #[test]
 pub(crate) fn prd_n14_one_receipt_proves_one_step() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mut twice = brief();
     twice.steps[0] = twice.steps[1].clone();
     let mission = world.start_mission(twice);
@@ -152,7 +152,7 @@ pub(crate) fn prd_n14_one_receipt_proves_one_step() {
 
 #[test]
 fn a_landing_is_for_the_current_step_and_its_ref() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let elsewhere = landing_for(&mut world, mission, "refs/heads/side", NO_COMMIT, 1);
     assert_eq!(world.refused(elsewhere), Refusal::StaleScope);
@@ -165,7 +165,7 @@ fn a_landing_is_for_the_current_step_and_its_ref() {
 
 #[test]
 fn a_step_can_land_again_until_a_landing_is_on_its_way() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let first = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let replaced = world.freeze(first);
@@ -187,7 +187,7 @@ fn a_step_can_land_again_until_a_landing_is_on_its_way() {
 /// The gate claims the effect too late.
 #[test]
 fn a_step_lands_again_after_its_landing_has_expired() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);
@@ -196,8 +196,6 @@ fn a_step_lands_again_after_its_landing_has_expired() {
     let late = world.claim(id, marker);
     assert_eq!(world.refused(late), Refusal::EffectLapsed);
     assert_eq!(world.mission(mission).current_step(), Some(0));
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
     world.land_for(mission, NO_COMMIT, 2);
     assert_eq!(world.mission(mission).current_step(), Some(1));
 }
@@ -205,7 +203,7 @@ fn a_step_lands_again_after_its_landing_has_expired() {
 /// The RED comes between the commit and the claim of the gate.
 #[test]
 fn a_step_lands_again_after_a_red_has_stopped_its_landing() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);

@@ -4,7 +4,7 @@ use super::*;
 
 /// A mission that has to prove its readiness.
 fn world_with_draft() -> (World, MissionNumber) {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief_with_readiness());
     (world, mission)
 }

@@ -29,7 +29,7 @@ pub(super) fn report_failure(world: &mut World, order: &RollbackOrderV1) {
 
 #[test]
 pub(crate) fn a_red_stops_the_steps_of_a_mission_and_keeps_its_slot() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let waiting = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
@@ -49,7 +49,7 @@ pub(crate) fn a_red_stops_the_steps_of_a_mission_and_keeps_its_slot() {
 
 #[test]
 fn a_red_never_stops_a_person_who_closes_a_mission() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let red = Outbox::new().red(&world, &RedScope::Everything);
     world.latch(red);
@@ -60,7 +60,7 @@ fn a_red_never_stops_a_person_who_closes_a_mission() {
 
 #[test]
 fn a_red_stops_the_completion() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     prove_all(&mut world, mission);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("agent")));
@@ -71,7 +71,7 @@ fn a_red_stops_the_completion() {
 
 #[test]
 fn a_red_stops_no_readiness_and_no_confirmation() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.propose_mission(brief_with_readiness());
     let red = Outbox::new().red(&world, &RedScope::Mission(mission.id()));
     let latch = world.latch(red);
@@ -86,7 +86,7 @@ fn a_red_stops_no_readiness_and_no_confirmation() {
 /// Otherwise the agent could give the work to a client that the RED does not name.
 #[test]
 fn a_stopped_agent_cannot_pass_its_mission_on() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let red = Outbox::new().red(&world, &RedScope::Subject(id("agent")));
     world.latch(red);
@@ -99,7 +99,7 @@ fn a_stopped_agent_cannot_pass_its_mission_on() {
 
 #[test]
 fn a_red_that_undoes_a_landing_voids_its_proof_and_later_ones() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landed = world.land_for(mission, NO_COMMIT, 1);
     prove_tests(&mut world, mission);
@@ -122,7 +122,7 @@ fn a_red_that_undoes_a_landing_voids_its_proof_and_later_ones() {
 /// The outcome of a failed rollback is known. So a person need not reset the stop first.
 #[test]
 fn ksp_g7_a_person_ends_a_mission_after_a_failed_rollback() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let landed = world.land_for(mission, NO_COMMIT, 1);
     let order = order_rollback(&mut world, landed);
@@ -141,7 +141,7 @@ fn ksp_g7_a_person_ends_a_mission_after_a_failed_rollback() {
 /// The landing is still there, although a stop has ordered to undo it.
 #[test]
 fn ksp_g7_no_success_over_a_failed_rollback() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     let fix = BranchV1 { contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"), ..blocker("a-bug") };
     open(&mut world, mission, &fix);
@@ -164,7 +164,7 @@ fn ksp_g7_no_success_over_a_failed_rollback() {
 /// A RED can then come before each step.
 #[test]
 fn a_mission_makes_one_step_in_an_entry() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     solve(&mut world, mission);
     let accepted = world.alice_answers(mission, MissionDecision::Approve);
@@ -183,7 +183,7 @@ fn a_mission_makes_one_step_in_an_entry() {
 
 #[test]
 fn only_the_steps_of_a_mission_need_witnesses() {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     prove_short(&mut world, mission);
     world.act(mission, complete());

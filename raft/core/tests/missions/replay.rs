@@ -8,7 +8,7 @@ use super::*;
 /// A whole mission with readiness, a landing, nested branches, answers, a RED and its reset.
 /// Afterwards the next mission has the slot, and the record of the first one is confirmed.
 fn recorded_mission() -> World {
-    let mut world = World::with_missions();
+    let mut world = World::with_runner();
     let first = world.propose_mission(brief_with_readiness());
     prove_readiness(&mut world, first);
     alice_says(&mut world, first, MissionDecision::Confirm);
@@ -70,7 +70,7 @@ fn digest_without_audits(world: &World) -> Digest {
 fn a_repeat_of_any_command_of_a_mission_changes_nothing() {
     let mut world = recorded_mission();
     let before = digest_without_audits(&world);
-    let setup = World::with_missions().entries.len();
+    let setup = World::with_runner().entries.len();
     for entry in world.entries.split_off(setup) {
         world.apply_bytes(entry);
         assert_eq!(digest_without_audits(&world), before);

@@ -2,7 +2,7 @@
 
 use redlatch_types::Bytes;
 use redlatch_types::event::Event;
-use redlatch_types::limits::{MISSION_LEVEL, RUN_GRACE_SECONDS};
+use redlatch_types::limits::{LATEST_LEVEL, MISSION_LEVEL, RUN_GRACE_SECONDS};
 
 use super::*;
 
@@ -11,7 +11,12 @@ pub(super) const OPEN_PHASES: [RunPhase; 5] =
 
 /// A world whose first run is in this phase.
 pub(super) fn run_in(phase: RunPhase) -> World {
-    let mut world = World::with_work(work_contract(|_| {}));
+    run_at_level(LATEST_LEVEL, phase)
+}
+
+pub(super) fn run_at_level(level: u64, phase: RunPhase) -> World {
+    let mut world = World::with_crew_at(level);
+    world.start_mission(brief_with_step(work_contract(|_| {})));
     world.run_until(phase);
     world
 }
@@ -316,7 +321,7 @@ fn a_declined_acceptance_returns_the_mission_to_its_first_agent() {
 
 #[test]
 fn below_their_level_runs_leave_no_leaf_and_no_state() {
-    let mut world = World::with_runner(MISSION_LEVEL);
+    let mut world = World::with_runner_at(MISSION_LEVEL);
     world.start_mission(short_brief());
     let mut timed = blocker("timed");
     timed.contract.terms.deadline_seconds_optional = Some(1);

@@ -22,7 +22,6 @@ fn step() -> ContractV1 {
 /// A confirmed mission, and the id of its workers' duty.
 fn confirmed() -> (World, Digest) {
     let mut world = World::with_crew();
-    world.raise_level(USAGE_LEVEL);
     world.propose_mission(brief_with_step(step()));
     assert_eq!(duties(&world, "worker"), [], "no person has confirmed the setup");
     alice_says(&mut world, WORK, MissionDecision::Confirm);
@@ -97,7 +96,8 @@ fn a_delegation_keeps_the_setup_and_the_instructions() {
 
 #[test]
 fn seats_and_their_commands_need_feature_level_10() {
-    let mut world = World::with_work(work_contract(|_| {}));
+    let mut world = World::with_crew_at(USAGE_LEVEL - 1);
+    world.start_mission(brief_with_step(work_contract(|_| {})));
     let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
     assert_eq!(world.refused(waiver), Refusal::FeatureLevel);
     assert_eq!(world.report_as("worker", RunActV1::Ready), Err(Refusal::FeatureLevel));

@@ -53,7 +53,7 @@ fn key_of(agent: &SubjectId) -> u8 {
 impl RandomRun {
     fn new() -> RandomRun {
         RandomRun {
-            world: World::with_missions(),
+            world: World::with_runner(),
             outbox: Outbox::new(),
             latches: Vec::new(),
             effects: Vec::new(),

@@ -1,10 +1,10 @@
-//! Feature level 11: an approval lasts until its change has landed.
+//! An approval lasts until its change has landed.
 
 use super::*;
 
 /// A request in this phase after its approval.
 fn approved_in(phase: &str) -> (World, Digest) {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask(UNGRANTED, 2);
     world.carry_to(request, "persons");
     world.carry(request).unwrap();
@@ -75,7 +75,6 @@ fn an_act_of_the_root_voids_a_review() {
         assert!(!world.state.authority.intents.contains_key(&review), "{phase}");
         assert_eq!(world.state.authority.approvals_of(review).count(), 0, "{phase}");
         let ground = world.state.authority.issued.ground.0;
-        world.ok(world.pulse(world.now()));
         world.make_change(reset(&[ground]));
         assert!(late.is_none_or(|it| world.apply(it.1).reply.is_err()), "a reset restores no permission");
         let again = world.ask(UNGRANTED, 2);
@@ -108,7 +107,7 @@ fn a_review_decides_nothing_if_its_approver_is_stopped_or_the_key_is_revoked() {
 fn an_approved_change_goes_before_requests_that_still_need_persons() {
     for method in [LandingMethod::Rebase, LandingMethod::Exact] {
         for phase in ["build", "checks", "freeze", "persons"] {
-            let mut world = World::with_team();
+            let mut world = World::with_queue();
             let earlier = world.ask_with(UNGRANTED, 4, |it| it.method = method).unwrap();
             let approved = world.ask(UNGRANTED, 2);
             world.carry_to(earlier, phase);
@@ -201,7 +200,7 @@ fn weakened(receipt: &mut GateReceiptV1, test: &str, log: &str) {
 fn another_log_is_no_new_warning_but_another_failed_test_is() {
     let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
     for (second_run, is_new) in [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)] {
-        let mut world = World::with_team();
+        let mut world = World::with_queue();
         world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
         let (request, other) = (world.ask(UNGRANTED, 2), world.ask("agent", 4));
         world.carry_to(request, "checks");

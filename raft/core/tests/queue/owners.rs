@@ -1,4 +1,4 @@
-//! Feature level 11: scopes bind approvals, and every way to land or to change a rule respects owners.
+//! Scopes bind approvals, and every way to land or to change a rule respects owners.
 
 use redlatch_journal::authority::RecordedAnswer;
 
@@ -14,7 +14,7 @@ fn paths(pattern: &str, persons: &[&str]) -> OwnerRule {
 }
 
 fn with_rules(rules: &[OwnerRule]) -> World {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     world.make_change(world.amendment(|it| it.set_owner_rules(rules)));
     world
 }
@@ -83,7 +83,7 @@ fn deciders(world: &World, digest: IntentDigest) -> String {
 
 #[test]
 fn a_person_answers_only_within_their_scopes_and_can_still_end_a_mission() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     world.make_change(rescope("bob", &["organism"]));
     let call = freeze_call(&mut world, "calls/refunds");
     let challenge = world.challenge_command(call, &bob());
@@ -100,14 +100,14 @@ fn a_person_answers_only_within_their_scopes_and_can_still_end_a_mission() {
 
 #[test]
 fn the_last_person_who_can_reset_keeps_the_scope_of_the_organism() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     world.make_change(rescope("bob", &["repo"]));
     assert_eq!(world.refused_change(rescope("alice", &["repo"])), Refusal::KernelFloor);
 }
 
 #[test]
 fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outside_a_scope() {
-    let mut world = World::with_queue();
+    let mut world = World::with_queue_at(TEAM_LEVEL - 1);
     let owned = world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["bob"])]));
     assert_eq!(world.refused_change(owned), Refusal::KernelFloor);
     for person in ["alice", "bob"] {
@@ -326,7 +326,7 @@ fn the_approvals_of_other_persons_keep_out_no_owner() {
 
 #[test]
 fn a_runner_cannot_name_owners_at_any_level() {
-    for mut world in [World::with_queue(), World::with_team()] {
+    for mut world in [World::with_queue_at(TEAM_LEVEL - 1), World::with_queue()] {
         let mut check = unit_check();
         check.terms.test_paths = vec![Text::lossy("tests")];
         world.make_change(world.amendment(|it| it.checks = vec![check]));
@@ -358,7 +358,6 @@ fn refuses_owners_who_could_not_approve() {
 fn an_unmapped_account_needs_a_second_person_if_there_is_one() {
     for (scopes, awaited) in [(&["organism", "repo"][..], 1), (&["organism"][..], 0)] {
         let mut world = forges::relayed(0);
-        world.raise_level(TEAM_LEVEL);
         world.make_change(rescope("bob", scopes));
         let request = world.ask_with("gate", 2, forges::for_account(13, "agent", false)).unwrap();
         world.carry_to(request, "persons");

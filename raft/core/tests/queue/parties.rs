@@ -54,22 +54,17 @@ pub(crate) fn failure(receipt: &mut GateReceiptV1) {
 }
 
 impl World {
-    /// The organism of [`World::with_crew`] with approvals of changes. `main` is at [`BASE`].
+    /// The organism of [`World::with_crew`], in which persons approve changes. `main` is at [`BASE`].
     pub(crate) fn with_queue() -> World {
-        let mut world = World::with_crew();
-        world.raise_level(QUEUE_LEVEL);
-        world.make_change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
+        World::with_queue_at(LATEST_LEVEL)
+    }
+
+    pub(crate) fn with_queue_at(feature_level: u64) -> World {
+        let mut world = World::with_crew_at(feature_level);
         world.make_change(revoke(&world, UNGRANTED));
         let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, BASE), |_| {});
         let intent = world.freeze_as("agent", &proposal).unwrap();
         world.finish_landing(intent);
-        world
-    }
-
-    /// The same at feature level 11.
-    pub(crate) fn with_team() -> World {
-        let mut world = World::with_queue();
-        world.raise_level(TEAM_LEVEL);
         world
     }
 
@@ -78,11 +73,10 @@ impl World {
     }
 
     pub(crate) fn queue_command(&mut self, subject: &str, act: &QueueActV1) -> RawCommand {
-        let enrolled = self.governance_mut().subjects[&id(subject)].public_key;
-        let signer = (AGENT..=u8::MAX).map(key).find(|it| it.public_key() == enrolled);
+        let signer = private_key(&self.governance_mut().subjects[&id(subject)].public_key);
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Queue(Envelope::seal(self.scope(), &signer.unwrap(), &record), Bytes(payload))
+        RawCommand::Queue(Envelope::seal(self.scope(), &signer, &record), Bytes(payload))
     }
 
     pub(crate) fn send(&mut self, subject: &str, act: &QueueActV1) -> Result<Accepted, Refusal> {

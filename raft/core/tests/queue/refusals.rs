@@ -1,4 +1,4 @@
-//! Feature level 11: declined, removed and undone work never lands without persons.
+//! Declined, removed and undone work never lands without persons.
 
 use redlatch_journal::declined::LINES_MAX;
 
@@ -26,7 +26,7 @@ fn remove(world: &mut World, change: u8) {
 
 #[test]
 pub(crate) fn persons_decide_removed_work_under_any_id() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     remove(&mut world, 2);
     for change in [2, 2 + 4, 3, 3 + 4] {
         assert_eq!(relation(&mut world, change), Some(DeclineRelation::Removed), "{change}");
@@ -39,7 +39,7 @@ pub(crate) fn persons_decide_removed_work_under_any_id() {
 
 #[test]
 fn the_removal_of_a_child_is_no_refusal_of_its_parent() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let parent = world.ask("worker", 2);
     remove(&mut world, 2 + 4);
     assert!(!world.carry_to(parent, "landed").contains("persons"));
@@ -48,7 +48,7 @@ fn the_removal_of_a_child_is_no_refusal_of_its_parent() {
 
 #[test]
 fn a_person_can_end_a_request_and_let_the_agent_ask_again() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask("agent", 2);
     world.carry_to(request, "checks");
     assert_eq!(world.end_request("worker", request, RequestEnd::Withdrawn), Err(Refusal::Unauthorized));
@@ -58,7 +58,7 @@ fn a_person_can_end_a_request_and_let_the_agent_ask_again() {
 
 #[test]
 fn persons_decide_a_copy_of_declined_work() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask(UNGRANTED, 2);
     world.carry_to(request, "persons");
     world.alice_declines(world.intent_of(request));
@@ -70,7 +70,7 @@ fn persons_decide_a_copy_of_declined_work() {
 
 #[test]
 pub(crate) fn persons_decide_undone_work_that_another_agent_brings() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let undone = world.ask("worker", 2);
     world.carry_to(undone, "landed");
     let source = world.end_of(undone).intent_optional.unwrap();
@@ -85,7 +85,7 @@ pub(crate) fn persons_decide_undone_work_that_another_agent_brings() {
 
 #[test]
 pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let landed = [2, 4, 8].map(|change| {
         let request = world.ask("worker", change);
         world.carry_to(request, "landed");
@@ -120,7 +120,7 @@ pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
 
 #[test]
 fn a_removal_stops_a_copy_that_is_decided_but_not_committed() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let copy = world.ask("worker", 3);
     world.carry_to(copy, "commit");
     let (_, commit) = world.after_decision(world.intent_of(copy)).unwrap();
@@ -131,7 +131,7 @@ fn a_removal_stops_a_copy_that_is_decided_but_not_committed() {
 
 #[test]
 fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let unlisted = world.ask("agent", 2);
     world.end_request("alice", unlisted, RequestEnd::Removed).unwrap();
     let request = world.ask("worker", 4);
@@ -149,7 +149,7 @@ fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work()
 
 #[test]
 fn a_full_memory_sends_landings_to_persons_until_they_accept_the_loss() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     remove(&mut world, 2);
     for number in 1..=LINES_MAX / CHANGED_LINES_MAX {
         assert_eq!(relation(&mut world, 4), None);

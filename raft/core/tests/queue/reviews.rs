@@ -175,7 +175,7 @@ fn work_that_a_person_has_sent_back_keeps_all_comments_and_needs_persons_on_any_
 
 #[test]
 fn an_approved_change_is_one_case_and_work_that_is_sent_back_is_one_error() {
-    let mut world = World::with_measurers(QUEUE_LEVEL);
+    let mut world = World::with_measurers();
     world.make_change(rule_change(|_| {}));
     let [landed, sent_back, declined] = [2, 4, 8].map(|change| {
         let request = world.ask("agent", change);

@@ -1,4 +1,4 @@
-//! Feature level 11: a request knows its own commits and its parent.
+//! A request knows its own commits and its parent.
 
 use redlatch_journal::queue::{REWRITTEN_COMMITS_MAX, Rewritten};
 
@@ -7,7 +7,7 @@ use super::*;
 
 /// `main` has moved, so the parent will land under another id. Returns the listed parent and its waiting child.
 fn stack() -> (World, Digest, Digest) {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let other = world.ask("fallback", 64);
     world.carry_to(other, "landed");
     let (parent, child) = (world.ask("agent", 2), world.ask("worker", 2 + 4));
@@ -50,7 +50,7 @@ fn work_on_top_of_a_rewritten_landing_starts_from_what_has_landed() {
 
 #[test]
 fn a_request_is_listed_again_if_a_part_of_it_lands_first() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let [other, whole] = [("fallback", 64), (UNGRANTED, 2 + 4)].map(|it| world.ask(it.0, it.1));
     world.carry_to(other, "landed");
     world.carry_to(whole, "build");
@@ -98,7 +98,7 @@ fn a_child_goes_on_if_the_branch_has_the_change_of_its_parent() {
 
 #[test]
 fn an_exact_request_lands_if_it_is_a_fast_forward() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let [parent, child, sibling] =
         [2, 2 + 4, 8].map(|change| world.ask_with("agent", change, |it| it.method = LandingMethod::Exact).unwrap());
     world.carry_to(child, "behind");
@@ -127,7 +127,7 @@ fn the_memory_of_rewritten_commits_is_bounded() {
 
 #[test]
 fn the_end_of_a_request_ends_its_job_unless_another_request_needs_it() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let open_jobs = |world: &World| {
         let state = &world.state.authority;
         state.checks.values().filter(|it| state.open_check(it).is_some()).count()
@@ -142,7 +142,7 @@ fn the_end_of_a_request_ends_its_job_unless_another_request_needs_it() {
 
 #[test]
 fn only_a_person_moves_a_request_to_the_front() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let [first, second] = [("agent", 2), ("worker", 4)].map(|it| world.ask(it.0, it.1));
     world.carry_to(first, "freeze");
     world.carry_to(second, "behind");

@@ -1,11 +1,11 @@
-//! Feature level 11: the tries of a check, the notes of a landing, and a change that is too large.
+//! The tries of a check, the notes of a landing, and a change that is too large.
 
 use redlatch_journal::summary::summary;
 
 use super::*;
 
 fn with_tries(tries: u8) -> World {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let option = Text::lossy(&format!("/tries={tries}"));
     world.make_change(world.amendment(|it| it.checks[0].defining_paths.push(option)));
     world
@@ -71,7 +71,7 @@ pub(crate) fn persons_decide_a_pass_after_the_last_try_of_a_tree() {
 
 #[test]
 fn an_outage_is_no_try_and_a_check_without_tries_counts_none() {
-    for (mut world, result) in [(with_tries(2), failure as fn(&mut _)), (World::with_team(), fail)] {
+    for (mut world, result) in [(with_tries(2), failure as fn(&mut _)), (World::with_queue(), fail)] {
         let request = world.ask("agent", 2);
         try_once(&mut world, request, result);
         assert_eq!((world.phase(request).as_str(), world.state.authority.tried_trees.len()), ("end", 0));
@@ -98,7 +98,7 @@ fn no_retry_clears_a_warning() {
 
 #[test]
 fn persons_read_every_weakened_test_and_no_low_risk() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask("agent", 2);
     try_once(&mut world, request, pass_weakened);
     let text = frozen_text(&mut world, request);
@@ -110,7 +110,7 @@ fn persons_read_every_weakened_test_and_no_low_risk() {
 
 #[test]
 fn below_level_11_an_option_is_an_invalid_path_and_a_finding_is_no_warning() {
-    let mut world = World::with_queue();
+    let mut world = World::with_queue_at(TEAM_LEVEL - 1);
     let refusal = |world: &mut World, path: &str| {
         let proposal = world.change(world.amendment(|it| it.checks[0].defining_paths.push(Text::lossy(path))));
         let command = world.freeze_command(GOVERNOR, "governor", &proposal);
@@ -134,15 +134,15 @@ fn below_level_11_a_long_host_is_an_invalid_host() {
         (outcome.reply.err(), outcome.events.len())
     };
     let long = redlatch_types::endpoint::parse_all(&["a".repeat(65)]).expect("a host");
-    let invalid = outcome(World::with_queue(), &["a/443".parse().expect("a name")]);
+    let invalid = outcome(World::with_queue_at(TEAM_LEVEL - 1), &["a/443".parse().expect("a name")]);
     assert!(invalid.0.is_some());
-    assert_eq!(outcome(World::with_queue(), &long), invalid);
-    assert_eq!(outcome(World::with_team(), &long).0, None);
+    assert_eq!(outcome(World::with_queue_at(TEAM_LEVEL - 1), &long), invalid);
+    assert_eq!(outcome(World::with_queue(), &long).0, None);
 }
 
 #[test]
 fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let (large, other) = (world.ask("agent", 2), world.ask("agent", 4));
     world.carry_to(large, "authorize");
     let act = |intent| QueueActV1::TooLarge(large, intent, Text::lossy("file a has 2 MB"));
@@ -159,7 +159,7 @@ fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
 
 #[test]
 fn an_approved_change_goes_before_a_request_that_still_needs_persons() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let (waiting, approved) = (world.ask(UNGRANTED, 2), world.ask(UNGRANTED, 4));
     world.carry_to(waiting, "persons");
     assert!(!world.carry_to(approved, "landed").contains("behind"));
@@ -168,7 +168,7 @@ fn an_approved_change_goes_before_a_request_that_still_needs_persons() {
 
 #[test]
 fn the_state_lists_the_commit_of_a_removed_request() {
-    let mut world = World::with_team();
+    let mut world = World::with_queue();
     let request = world.ask("agent", 2);
     world.end_request("alice", request, RequestEnd::Removed).unwrap();
     let kept = Vec::from_iter(world.state.authority.declined.candidates(&id("repo")));

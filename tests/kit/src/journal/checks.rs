@@ -1,7 +1,6 @@
 //! A named check, its requests and its results.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::{CHECK_LEVEL, USAGE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
@@ -24,7 +23,11 @@ pub fn unit_check() -> CheckV1 {
 impl World {
     /// An organism whose persons have decided [`unit_check`].
     pub fn with_check() -> World {
-        let mut world = World::with_runner(CHECK_LEVEL);
+        World::with_check_at(LATEST_LEVEL)
+    }
+
+    pub fn with_check_at(feature_level: u64) -> World {
+        let mut world = World::with_runner_at(feature_level);
         world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
         world
     }
@@ -32,7 +35,6 @@ impl World {
     /// An organism whose first run waits for a check that may reach the host `listed`.
     pub fn awaiting_check_with_host() -> World {
         let (mut world, mut check) = (World::with_crew(), unit_check());
-        world.raise_level(USAGE_LEVEL);
         check.terms.hosts = vec![id("listed")];
         world.make_change(world.amendment(|it| it.checks = vec![check]));
         world.start_mission(brief_with_step(work_contract(|_| {})));

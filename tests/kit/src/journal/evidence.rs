@@ -43,8 +43,12 @@ pub fn rule_change(change: impl FnOnce(&mut EvidenceRuleV1)) -> ActionPayload {
 
 impl World {
     /// An organism with [`MEASURERS`] and a reviewer, whose two agents are at A1. It has no evidence rule yet.
-    pub fn with_measurers(feature_level: u64) -> World {
-        let mut world = World::with_runner(feature_level);
+    pub fn with_measurers() -> World {
+        World::with_measurers_at(LATEST_LEVEL)
+    }
+
+    pub fn with_measurers_at(feature_level: u64) -> World {
+        let mut world = World::with_runner_at(feature_level);
         world.enrol_as("runner2", ActorKind::Runner);
         world.enrol_as("reviewer", ActorKind::Agent);
         for agent in ["agent", "other"] {
@@ -55,7 +59,11 @@ impl World {
 
     /// The same organism after [`rule_change`].
     pub fn with_rule(change: impl FnOnce(&mut EvidenceRuleV1)) -> World {
-        let mut world = World::with_measurers(limits::EVIDENCE_LEVEL);
+        World::with_rule_at(LATEST_LEVEL, change)
+    }
+
+    pub fn with_rule_at(feature_level: u64, change: impl FnOnce(&mut EvidenceRuleV1)) -> World {
+        let mut world = World::with_measurers_at(feature_level);
         world.make_change(rule_change(change));
         world
     }
@@ -211,8 +219,8 @@ impl World {
 }
 
 /// Contains every act about evidence, a measured promotion and a release.
-pub fn evidence_history() -> World {
-    let mut world = World::with_rule(|_| {});
+pub fn evidence_history(feature_level: u64) -> World {
+    let mut world = World::with_rule_at(feature_level, |_| {});
     let first = world.land_judged(&world.case_proposal(1), ReviewVerdict::Approve);
     world.land_cases(2..=3);
     world.measure("agent");

@@ -1,4 +1,4 @@
-//! Four histories that together contain every kind of event.
+//! Histories that together contain every kind of event.
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
@@ -11,8 +11,8 @@ use super::*;
 
 /// A history of landings and stops. The keys are fixed and Ed25519 is deterministic. So its bytes
 /// are the same on every machine, and in every release with the same wire format.
-pub fn full_history() -> World {
-    let mut world = World::new();
+pub fn full_history(feature_level: u64) -> World {
+    let mut world = World::at_level(feature_level);
     let (landed, _) = world.land(MAIN, NO_COMMIT, 7);
     aborted_and_withdrawn(&mut world);
     // The first RED freezes the scope of all steps before it.
@@ -71,21 +71,12 @@ fn aborted_and_withdrawn(world: &mut World) {
     world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
 }
 
-/// A history of an organism that changes its own governance.
-pub fn governed_history() -> World {
-    let mut world = World::before_genesis();
-    let mut record = development_genesis();
-    // Start below the level to which the history raises it.
-    record.feature_level = redlatch_journal::registry::ROSTER_LEVEL;
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    world.raise_level(BOOT_LEVEL);
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
+/// A history of an organism that rises to this feature level, and then changes its own governance.
+pub fn governed_history(feature_level: u64) -> World {
+    let mut world = World::at_level(feature_level - 1);
+    world.raise_level(feature_level);
     let boot = world.boot(VERIFIERS[0].1, 1, "first");
     world.ok(boot);
-    let confirmations = world.key_confirmations(|_, _| {});
-    world.ok(RawCommand::ActivateQuorumKey(confirmations));
     let change = world.amendment(|c| c.policy_clauses = vec![landing_clause()]);
     world.make_change(change);
     resolved_effect(&mut world);
@@ -98,7 +89,6 @@ pub fn governed_history() -> World {
     let latch = world.latch(red);
     world.stop(latch);
     world.make_change(reset(&[1]));
-    world.raise_level(APPROVAL_LEVEL);
     rosters(&mut world);
     declined(&mut world);
     let act = root_act(&world, |a| a.old_outbox_root_optional = world.state.authority.outbox.root);
@@ -163,8 +153,8 @@ fn rosters(world: &mut World) {
 }
 
 /// A history with an open mission, and a cancelled one whose record is confirmed.
-pub fn mission_history() -> World {
-    let mut world = World::with_missions();
+pub fn mission_history(feature_level: u64) -> World {
+    let mut world = World::with_runner_at(feature_level);
     world.start_mission(brief());
     let draft = world.propose_mission(brief());
     world.act(draft, MissionActV1::Cancel);
@@ -173,8 +163,8 @@ pub fn mission_history() -> World {
 }
 
 /// A history in which persons add a repository, which voids a waiting landing.
-pub fn admission_history() -> World {
-    let mut world = World::with_proven_stop_path(limits::ADMISSION_LEVEL);
+pub fn admission_history(feature_level: u64) -> World {
+    let mut world = World::at_level(feature_level);
     world.freeze_landing(MAIN, NO_COMMIT, 7);
     let gate = ClientIdentityV1 {
         actor_kind: ActorKind::Gate,
@@ -220,16 +210,16 @@ pub fn assert_nothing_positive_in_a_stopped_scope(before: &redlatch_journal::aut
 }
 
 /// Contains the leaves of named checks.
-pub fn check_history() -> World {
-    let mut world = World::with_check();
+pub fn check_history(feature_level: u64) -> World {
+    let mut world = World::with_check_at(feature_level);
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
     world.checked(proposal, |_| {});
     world
 }
 
 /// Contains the leaves of a gate's report and of an adoption.
-pub fn drift_history() -> World {
-    let mut world = World::with_proven_stop_path(limits::FORGE_LEVEL);
+pub fn drift_history(feature_level: u64) -> World {
+    let mut world = World::at_level(feature_level);
     world.land(MAIN, NO_COMMIT, 7);
     let moved = world.moved(MAIN, 7, 8);
     let report = GateReportV1 { moved: vec![moved.clone()], ..GateReportV1::first(id("repo")) };
@@ -248,4 +238,39 @@ impl World {
     pub fn gate_report(&self, report: &GateReportV1, n: u8) -> RawCommand {
         RawCommand::ReportGate(Envelope::seal(self.scope(), &key(n), report))
     }
+}
+// TEMP
+pub fn old_governed() -> World {
+    let mut world = World::before_genesis();
+    let mut record = genesis_at(parties(), 4);
+    // Start below the level to which the history raises it.
+    record.feature_level = redlatch_journal::registry::ROSTER_LEVEL;
+    world.ok(seal_genesis(&record));
+    world.tick(START + 1_000);
+    world.raise_level(6);
+    let pulse = world.pulse(world.now());
+    world.ok(pulse);
+    let boot = world.boot(VERIFIERS[0].1, 1, "first");
+    world.ok(boot);
+    let confirmations = world.key_confirmations(|_, _| {});
+    world.ok(RawCommand::ActivateQuorumKey(confirmations));
+    let change = world.amendment(|c| c.policy_clauses = vec![landing_clause()]);
+    world.make_change(change);
+    resolved_effect(&mut world);
+    world.make_change(enrol(new_subject("new", 60)));
+    let second_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
+    world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(second_key))));
+    let change = world.promotion(|_| {});
+    world.make_change(change);
+    let red = Outbox::new().red(&world, &RedScope::Everything);
+    let latch = world.latch(red);
+    world.stop(latch);
+    world.make_change(reset(&[1]));
+    world.raise_level(7);
+    rosters(&mut world);
+    declined(&mut world);
+    let act = root_act(&world, |a| a.old_outbox_root_optional = world.state.authority.outbox.root);
+    let act = sealed_root_act(&world, &act, ROOT);
+    world.ok(act);
+    world
 }

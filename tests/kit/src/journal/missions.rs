@@ -2,7 +2,6 @@
 
 use redlatch_journal::development::{Subject, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_journal::mission::Mission;
-use redlatch_journal::registry::MISSION_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::*;
@@ -72,23 +71,19 @@ pub fn blocker(cause: &str) -> BranchV1 {
 }
 
 impl World {
-    /// The world at the feature level of missions, with a runner and a proven stop path.
-    pub fn with_missions() -> World {
-        World::with_runner(MISSION_LEVEL)
+    /// An organism with a runner.
+    pub fn with_runner() -> World {
+        World::with_runner_at(LATEST_LEVEL)
     }
 
-    /// An organism with a runner, at this feature level.
-    pub fn with_runner(feature_level: u64) -> World {
+    pub fn with_runner_at(feature_level: u64) -> World {
         let mut parties = parties();
         parties.subjects.push(Subject {
             subject_id: id("runner"),
             actor_kind: ActorKind::Runner,
             public_key: key(RUNNER).public_key(),
         });
-        let mut world = World::with_parties(parties, feature_level);
-        let pulse = world.pulse(world.now());
-        world.ok(pulse);
-        world
+        World::founded_by(&genesis_at(parties, feature_level))
     }
 
     pub fn mission(&self, number: MissionNumber) -> &Mission {

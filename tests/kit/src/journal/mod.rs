@@ -3,6 +3,9 @@
 //!
 //! All signatures are real. The quorum's group key is a single Ed25519 key here, because a group
 //! signature is an ordinary Ed25519 signature for the journal (RFC 9591).
+//!
+//! Every world is at [`LATEST_LEVEL`]. Name a lower level only to test that an old rule stays exact, or to test the
+//! raise. A world proves its stop path by itself, unless a test clears [`World::sends_pulses`].
 
 #![allow(
     dead_code,
@@ -16,10 +19,10 @@ use std::sync::OnceLock;
 
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis_at};
-use redlatch_journal::registry::{APPROVAL_LEVEL, BOOT_LEVEL, PROOF_LEVEL};
 use redlatch_journal::{Authority, EntryId, Outcome, State};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -48,6 +51,10 @@ pub fn key(n: u8) -> SigningKey {
     // Deriving the public key takes as long as signing.
     static KEYS: [OnceLock<SigningKey>; 256] = [const { OnceLock::new() }; 256];
     KEYS[usize::from(n)].get_or_init(|| SigningKey::from_seed([n; 32])).clone()
+}
+/// The numbered key that has this public key.
+pub fn private_key(public_key: &PublicKey) -> SigningKey {
+    (0..=u8::MAX).map(key).find(|it| it.public_key() == *public_key).expect("the key must have a number")
 }
 pub fn id<T: std::str::FromStr>(text: &str) -> T {
     text.parse().ok().expect("the identifier must be valid")
@@ -158,10 +165,8 @@ pub fn human_key(name: &str, person: u8) -> HumanKeyV1 {
     }
 }
 
-/// A development genesis below the feature level that tests the stop path. So the tests need no
-/// pulses.
 pub fn development_genesis() -> GenesisV1 {
-    genesis_at(parties(), PROOF_LEVEL - 1)
+    genesis_at(parties(), LATEST_LEVEL)
 }
 
 pub fn seal_genesis(genesis: &GenesisV1) -> RawCommand {
@@ -176,42 +181,43 @@ pub struct World {
     pub leaves: Vec<Vec<u8>>,
     pub events: Vec<Event>,
     serial: u64,
+    /// Whether a test pulse follows each entry after which the last proof of the stop path is too old.
+    pub sends_pulses: bool,
     /// Alice's authenticator with its counter.
     pub alice: Option<SoftAuthenticator>,
 }
 
 impl World {
-    /// The world after [`development_genesis`], one tick and the activation of the quorum's key.
+    /// The world after [`development_genesis`], one tick, a test pulse and the activation of the quorum's key.
     pub fn new() -> World {
-        World::at_level(PROOF_LEVEL - 1)
+        World::at_level(LATEST_LEVEL)
     }
 
     /// The same world at another feature level.
     pub fn at_level(feature_level: u64) -> World {
-        World::with_parties(parties(), feature_level)
-    }
-
-    /// The same world with other parties.
-    pub fn with_parties(parties: Parties, feature_level: u64) -> World {
-        World::founded_by(&genesis_at(parties, feature_level))
+        World::founded_by(&genesis_at(parties(), feature_level))
     }
 
     /// The same world after another genesis.
     pub fn founded_by(genesis: &GenesisV1) -> World {
-        let mut world = World::before_genesis();
-        world.ok(seal_genesis(genesis));
-        world.tick(START + 1_000);
-        let confirmations = world.key_confirmations(|_, _| {});
-        world.ok(RawCommand::ActivateQuorumKey(confirmations));
-        world
+        World::before_genesis().found(genesis)
     }
 
-    /// The same world after a test pulse, so that persons can decide from [`PROOF_LEVEL`] on.
-    pub fn with_proven_stop_path(feature_level: u64) -> World {
-        let mut world = World::at_level(feature_level);
-        let pulse = world.pulse(world.now());
-        world.ok(pulse);
-        world
+    /// The same world for tests that send all pulses themselves. Its stop path was never proven.
+    pub fn without_pulses() -> World {
+        World { sends_pulses: false, ..World::before_genesis() }.found(&development_genesis())
+    }
+
+    fn found(mut self, genesis: &GenesisV1) -> World {
+        self.ok(seal_genesis(genesis));
+        self.activate_first_key();
+        self
+    }
+
+    /// The first tick after the genesis, and the activation of the quorum's key.
+    pub fn activate_first_key(&mut self) {
+        self.tick(START + 1_000);
+        self.ok(RawCommand::ActivateQuorumKey(self.key_confirmations(|_, _| {})));
     }
 
     /// A world in this state, without a history. `serial` numbers new event ids and nonces.
@@ -229,6 +235,7 @@ impl World {
             leaves: Vec::new(),
             events: Vec::new(),
             serial: 0,
+            sends_pulses: true,
             alice: None,
         }
     }
@@ -257,7 +264,18 @@ impl World {
         assert_eq!(applied.outcomes.len(), bytes.len());
         self.events.extend(applied.events().cloned());
         self.leaves.extend(applied.leaves);
+        if applied.outcomes.iter().any(|it| it.reply.is_ok()) {
+            self.keep_stop_path_proven();
+        }
         applied.outcomes
+    }
+    /// Sends a test pulse if time has passed, or if an act of the root has voided the last proof.
+    fn keep_stop_path_proven(&mut self) {
+        let state = &self.state.authority;
+        let is_too_old = state.stop_path_age_ms(self.now()).is_some_and(|it| it > PROOF_TEST_AGE_MS_MAX);
+        if self.sends_pulses && is_too_old && state.clock.tick > TickNumber(0) {
+            self.ok(self.pulse(self.now()));
+        }
     }
     pub fn apply(&mut self, command: RawCommand) -> Outcome {
         self.apply_together(vec![command]).remove(0)
@@ -298,7 +316,8 @@ impl World {
     pub fn pulse(&self, state_time: u64) -> RawCommand {
         let pulse = Envelope::seal(self.scope(), &self.sentinel(), &TestPulseV1 { state_time });
         let pulse_digest = pulse.digest();
-        let heard = Envelope::seal(self.scope(), &key(ACTUATOR), &PulseHeardV1 { pulse_digest });
+        let actuator = private_key(&self.governance().roster.actuator.key);
+        let heard = Envelope::seal(self.scope(), &actuator, &PulseHeardV1 { pulse_digest });
         RawCommand::ProveStopPath(pulse, heard)
     }
 

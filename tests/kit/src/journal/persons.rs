@@ -70,11 +70,7 @@ impl World {
 
     /// The key of the sentinel in force.
     pub fn sentinel(&self) -> SigningKey {
-        let next = key(NEXT_SENTINEL);
-        match self.governance().roster.sentinel.key == next.public_key() {
-            true => next,
-            false => key(SENTINEL),
-        }
+        private_key(&self.governance().roster.sentinel.key)
     }
     pub fn governance(&self) -> redlatch_journal::authority::Governance {
         self.state.authority.governance.clone().expect("the genesis must be applied")
@@ -182,19 +178,22 @@ impl World {
             confirmations: Vec::new(),
         }))
     }
+    /// The command that decides by these approvals. Records them first, if the journal records approvals.
+    pub fn decision_by(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApprovalV1>) -> RawCommand {
+        if self.state.authority.records_approvals() {
+            for approval in approvals.drain(..) {
+                self.ok(record(&approval));
+            }
+        }
+        self.human_authorization(digest, approvals)
+    }
     /// Decides a frozen change by Alice's approval.
     pub fn decide(&mut self, digest: IntentDigest) -> CapabilityId {
         let mut alice = self.take_alice();
         let challenge = self.challenge(digest, &alice);
         let approval = self.approve(challenge, &mut alice);
         self.alice = Some(alice.authenticator);
-        let mut approvals = vec![approval];
-        if self.state.authority.records_approvals() {
-            for approval in approvals.drain(..) {
-                self.ok(record(&approval));
-            }
-        }
-        let command = self.human_authorization(digest, approvals);
+        let command = self.decision_by(digest, vec![approval]);
         match self.ok(command) {
             Accepted::Authorized(capability) => capability,
             other => panic!("{other:?}"),

@@ -36,7 +36,7 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Sign
 
 /// A production genesis in the class "one server".
 pub fn one_server_genesis() -> GenesisV1 {
-    on_one_server(production(genesis_at(parties(), limits::ONE_SERVER_LEVEL)), &[Allowance::ServedPasskeys])
+    on_one_server(production_genesis(), &[Allowance::ServedPasskeys])
 }
 
 /// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
@@ -88,5 +88,6 @@ pub fn recover(world: &mut World, change: impl FnOnce(&mut RecoveryV1)) -> Resul
     let applied = world.state.begin_history(&act)?;
     world.leaves.extend(applied.leaves.iter().cloned());
     world.events.extend(applied.events().cloned());
+    world.keep_stop_path_proven();
     Ok(applied)
 }

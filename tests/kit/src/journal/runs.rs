@@ -67,6 +67,10 @@ pub(super) fn key_of(subject: &str) -> u8 {
 impl World {
     /// An organism with two workers, a reviewer, a runner and [`unit_check`].
     pub fn with_crew() -> World {
+        World::with_crew_at(LATEST_LEVEL)
+    }
+
+    pub fn with_crew_at(feature_level: u64) -> World {
         let mut parties = parties();
         let agents = CREW.into_iter().map(|(name, _)| (name, ActorKind::Agent));
         for (name, actor_kind) in agents.chain([("runner", ActorKind::Runner)]) {
@@ -76,8 +80,7 @@ impl World {
                 public_key: key(key_of(name)).public_key(),
             });
         }
-        let mut world = World::with_parties(parties, limits::RUN_LEVEL);
-        world.ok(world.pulse(world.now()));
+        let mut world = World::founded_by(&genesis_at(parties, feature_level));
         world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
         world
     }
@@ -100,10 +103,8 @@ impl World {
         run.expect("a run must be dispatched")
     }
 
-    /// Lets time pass while the stop path stays proven.
     pub fn pass_seconds(&mut self, seconds: u64) {
         self.tick(self.now() + seconds * 1_000);
-        self.ok(self.pulse(self.now()));
     }
 
     /// A subject acts on the mission in the slot.

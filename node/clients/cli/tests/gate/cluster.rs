@@ -3,7 +3,6 @@
 use redlatch_fakes::cluster::View;
 pub use redlatch_fakes::cluster::{Cluster, NodeBehaviour};
 use redlatch_journal::development::{self, Subject};
-use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_kit::{id, key, parties};
 use redlatch_model::view;
 use redlatch_types::records::{ActorKind, GenesisV1};
@@ -11,8 +10,7 @@ use redlatch_types::records::{ActorKind, GenesisV1};
 /// Key of the enrolled runner.
 pub const RUNNER: u8 = 13;
 
-/// The genesis of the shared test world, with a runner in addition. Its feature level is below
-/// [`PROOF_LEVEL`], so changes of the roster need no test of the stop path.
+/// The genesis of the shared test world, with a runner in addition.
 pub fn genesis() -> GenesisV1 {
     let mut parties = parties();
     parties.subjects.push(Subject {
@@ -20,7 +18,7 @@ pub fn genesis() -> GenesisV1 {
         actor_kind: ActorKind::Runner,
         public_key: key(RUNNER).public_key(),
     });
-    development::genesis_at(parties, PROOF_LEVEL - 1)
+    development::genesis(parties)
 }
 
 /// Three nodes and three verifiers cosign the receipts of this cluster.

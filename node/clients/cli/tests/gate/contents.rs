@@ -3,7 +3,6 @@
 use redlatch_kit::{NO_COMMIT, bob};
 use redlatch_types::Bytes;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{ActionPayload, ContentsV1, ProposalV1};
 
 use crate::bench::Bench;
@@ -13,8 +12,6 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
     let bench = Bench::new().await;
     let [a, b, c] = bench.first_commits();
     bench.cluster.world(|world| {
-        world.raise_level(SCOPE_LEVEL);
-        world.ok(world.pulse(world.now()));
         let without_grant = ProposalV1 {
             applicable_grant_id: None,
             asks_persons_optional: Some(true),

@@ -145,8 +145,6 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use_patient_hold_line(&bench);
     let scratch = "refs/heads/scratch";
     bench.cluster.world(|world| {
-        world.raise_level(9);
-        world.ok(world.pulse(world.now()));
         world.land(scratch, NO_COMMIT, 1);
         let protection = ProtectionV1 {
             ref_prefixes: vec![Text::lossy("refs/heads/release/")],

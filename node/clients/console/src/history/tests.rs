@@ -2,6 +2,7 @@
 
 use redlatch_kit::*;
 use redlatch_types::IntentDigest;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{
     ChangeApprovalV1, OutcomeKind, QueueChange, QueueEventV1, RedScope, RequestEnd, RequestEndV1, ReviewedV1, Text,
     WithdrawalV1,
@@ -87,7 +88,7 @@ fn each_part_of_a_search_narrows_it() {
 
 #[test]
 fn a_restart_at_any_leaf_gives_the_same_history() {
-    for World { events, .. } in [full_history(), governed_history(), mission_history()] {
+    for World { events, .. } in [full_history, governed_history, mission_history].map(|it| it(LATEST_LEVEL)) {
         let mut restarted = History::default();
         for end in 1..=events.len() {
             restarted = minicbor::decode(&catch_up(restarted, &events[..end]).to_canonical()).unwrap();
@@ -99,7 +100,8 @@ fn a_restart_at_any_leaf_gives_the_same_history() {
 #[test]
 fn forgets_a_damaged_file_and_the_rows_of_another_journal() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, mut history) = (folder.path().join(FILE), catch_up(History::default(), &full_history().events));
+    let (path, mut history) =
+        (folder.path().join(FILE), catch_up(History::default(), &full_history(LATEST_LEVEL).events));
     history.save(&path);
     assert_eq!(History::load(&path), history);
 

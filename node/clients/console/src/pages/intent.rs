@@ -235,7 +235,8 @@ mod tests {
 
     #[test]
     fn shows_every_signed_term_of_every_kind_of_intent() {
-        let events = [redlatch_kit::governed_history().events, redlatch_kit::admission_history().events].concat();
+        let histories = [redlatch_kit::governed_history, redlatch_kit::admission_history];
+        let events = histories.map(|it| it(redlatch_types::limits::LATEST_LEVEL).events).concat();
         let mut terms = 0;
         for event in events {
             let Event::Frozen(digest, _, intent, _) = event else {

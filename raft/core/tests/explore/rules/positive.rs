@@ -72,7 +72,7 @@ impl AcceptedStep<'_> {
         }
     }
 
-    /// No positive step happens in a stopped scope or under an old epoch.
+    /// No positive step happens in a stopped scope, under an old epoch, or while a stop might not arrive.
     fn check_not_stopped(&self, digest: &IntentDigest, latched: Rule, broken: &mut Broken) {
         let Some(intent) = self.before.intents.get(digest) else {
             return broken.unless(false, Rule::I2);
@@ -82,6 +82,7 @@ impl AcceptedStep<'_> {
         broken.unless(!stopped.frozen, Rule::I14);
         let current = intent.intent.autonomy_epoch.0 == epoch(self.before);
         broken.unless(current, Rule::I14);
+        broken.unless(is_stop_path_proven(self.before), Rule::Proven);
     }
 
     /// The resource has not changed since the freeze.
@@ -117,7 +118,10 @@ impl AcceptedStep<'_> {
                 self.check_votes(&basis.votes, broken);
                 AuthorityVariant::AgentQuorum
             }
-            Basis::Human(..) => AuthorityVariant::Human,
+            Basis::Human(_, approvals) => {
+                broken.unless(!approvals.is_empty(), Rule::Approved);
+                AuthorityVariant::Human
+            }
             Basis::Policy(..) => AuthorityVariant::Policy,
         };
         let frozen = live.intent.required_authority_variant;

@@ -48,7 +48,6 @@ fn names_a_next_command_only_if_the_numbers_allow_it() {
 #[test]
 fn says_what_the_next_tier_lacks() {
     let mut world = World::with_rule(|_| {});
-    world.raise_level(redlatch_types::limits::TEAM_LEVEL);
     world.land_cases(1..=2);
     let early = standing(&world, "agent");
     assert_eq!(early.next_tier.as_deref(), Some("A2"));

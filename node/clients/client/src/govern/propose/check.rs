@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn gives_a_check_the_usual_test_paths_and_refuses_it_in_a_held_organism() {
         let proposed = |level, test_paths: &[&str], no_test_paths| {
-            let world = redlatch_kit::World::with_runner(level);
+            let world = redlatch_kit::World::with_runner_at(level);
             let rules = redlatch_model::view::in_force(&world.state.authority).expect("founded");
             let check = Check {
                 repository: "repo".to_owned(),

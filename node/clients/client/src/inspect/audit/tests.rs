@@ -87,7 +87,7 @@ fn advises_a_new_policy_if_receipts_do_not_meet_it() {
 #[test]
 fn lists_the_old_and_new_keys_of_a_replaced_party() {
     use redlatch_kit::{ROOT, World, key, replacing_act, sealed_root_act};
-    let mut world = World::at_level(redlatch_types::limits::REPLACEMENT_LEVEL);
+    let mut world = World::new();
     let old = world.governance().roster.verifiers.remove(0);
     let [vote_key, witness_key] = [160, 161].map(|n| key(n).public_key());
     let act = replacing_act(&world, |it| {

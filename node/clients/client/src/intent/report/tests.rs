@@ -290,7 +290,7 @@ fn names_the_persons_who_approved_a_change() {
 
 #[test]
 fn says_who_declined_a_change_and_why() {
-    let mut world = World::with_proven_stop_path(redlatch_journal::registry::APPROVAL_LEVEL);
+    let mut world = World::new();
     let digest = world.freeze_revocation("other");
     for mut person in [alice(), bob()] {
         let challenge = world.challenge(digest, &person);

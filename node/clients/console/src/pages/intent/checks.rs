@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn only_a_runners_receipt_for_this_commit_shows_as_passed() {
-        let mut world = World::with_missions();
+        let mut world = World::with_runner();
         let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap()).unwrap();
         let digest = world.freeze_landing(MAIN, 0, 1);
         for (commit, signer, counts) in [(1, RUNNER, true), (2, RUNNER, false), (1, AGENT, false)] {
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn names_the_weakened_test_and_offers_the_log_of_the_old_tests() {
-        let mut world = World::with_missions();
+        let mut world = World::with_runner();
         let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap()).unwrap();
         let (digest, log) = (world.freeze_landing(MAIN, 0, 1), Digest::of(b"log"));
         let tests = OldTestsV1 {
