@@ -284,7 +284,7 @@ impl Judge {
         // the branch and the requested head have the same version of it.
         let common = self.files.iter().filter(|(path, blob)| landing.requested_files.get(*path) == Some(blob));
         expected.extend(common.map(|(path, blob)| (path.clone(), blob.clone())));
-        let is_merged = merge_with_amendment(&self.files, &commits).is_some_and(|it| it == landing.files);
+        let is_merged = merge_rename_and_edit(&self.files, &commits).is_some_and(|it| it == landing.files);
         let is_wrong = |path: &&String| !is_merged && expected.get(*path) != landing.files.get(*path);
         if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
             let what = if expected.contains_key(path) { "lacks the requested version of" } else { "has" };
@@ -391,15 +391,14 @@ fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
     (files, applies)
 }
 
-/// Predicts git's merge in one special case: the commits rename or delete a file, and the branch (`files`) has an
-/// amended version of that file. For a rename, git puts the amended content under the new name. Returns the merged
-/// files, or `None` if the branch has no amended version, or if git would find a conflict.
-fn merge_with_amendment(files: &Files, commits: &[Commit]) -> Option<Files> {
+/// Predicts git's merge if the commits and the branch (`files`) have changed the same file in different ways. If one
+/// side renames a file that the other side edits, git puts the edited content under the new name. Returns the merged
+/// files, or `None` if the two sides share no such file, or if git would find a conflict.
+fn merge_rename_and_edit(files: &Files, commits: &[Commit]) -> Option<Files> {
     let edits = Vec::from_iter(commits.iter().flat_map(|it| &it.edits));
-    let is_amended =
+    let is_edited_on_branch =
         |edit: &&Edit| edit.old.is_some() && files.get(&edit.path).is_some_and(|it| edit.old.as_ref() != Some(it));
-    // Return `None` unless the special case applies.
-    edits.iter().copied().find(is_amended)?;
+    let mut is_shared = edits.iter().any(is_edited_on_branch);
 
     // Git compares only the first and the last version of each path.
     let mut net_edits = BTreeMap::<&str, Edit>::new();
@@ -407,13 +406,19 @@ fn merge_with_amendment(files: &Files, commits: &[Commit]) -> Option<Files> {
         net_edits.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
     }
     net_edits.retain(|_, it| it.old != it.new);
+    for edit in net_edits.values_mut().filter(|it| it.new.is_some() && !files.contains_key(&it.path)) {
+        if let Some((name_on_branch, _)) = files.iter().find(|(_, blob)| edit.old.as_ref() == Some(blob)) {
+            edit.path.clone_from(name_on_branch);
+            is_shared = true;
+        }
+    }
     let mut merged = apply(files, &[Commit { id: String::new(), edits: net_edits.values().cloned().collect() }]).0;
-    for removal in net_edits.values().filter(is_amended) {
-        // If no other path gets the removed content, the file was deleted, and that conflicts with the amendment.
+    for removal in net_edits.values().filter(is_edited_on_branch) {
+        // If no other path gets the removed content, the file was deleted, and that conflicts with the edit.
         let renamed = net_edits.values().find(|it| it.new == removal.old)?;
         merged.insert(renamed.path.clone(), files[&removal.path].clone());
     }
-    Some(merged)
+    is_shared.then_some(merged)
 }
 
 #[cfg(test)]
@@ -504,6 +509,22 @@ mod tests {
                 judge.landed(&id, landing(&id, commits, landed.clone())).expect("an open request");
                 assert_eq!(judge.faults.is_empty(), landed == merged, "{landed:?}");
             }
+        }
+    }
+
+    #[test]
+    fn accepts_an_edit_under_the_name_that_the_branch_has_given_its_file() {
+        let mut commits = [commit("a", "1.txt", false), commit("b", "1.txt", true)];
+        commits[1].edits[0].new = Some("amended".to_owned());
+        let amended_at = |path: &str| Files::from([(path.to_owned(), "amended".to_owned())]);
+        let renamed = files_at(&["1.2.txt"]);
+        for (landed, is_right) in
+            [(amended_at("1.2.txt"), true), (amended_at("1.txt"), false), (renamed.clone(), false)]
+        {
+            let mut judge = Judge::new(String::new(), renamed.clone());
+            let id = ask(&mut judge, &commits);
+            judge.landed(&id, landing(&id, &commits, landed.clone())).expect("an open request");
+            assert_eq!(judge.faults.is_empty(), is_right, "{landed:?}");
         }
     }
 
