@@ -7,12 +7,13 @@
 //! - byte 2: whether the tree has a file that two changes cannot both add.
 //!
 //! A *stack* is a chain of commits that build on each other. A *copy* of a stack makes the same changes under other
-//! ids. From feature level 11 on, the last two bytes of an id are the number of the copy, and the commit's *depth*: how
-//! many commits of its stack lie below it.
+//! ids. The last two bytes of an id are the number of the copy, and the commit's *depth*: how many commits of its stack
+//! lie below it.
 
 use futures::future::BoxFuture;
 use redlatch_types::records::{
-    BuildResult, ChangeApprovalV1, ChangedLinesV1, ContentsV1, FileLinesV1, LandingMethod, RequestedV1, Text,
+    ActionPayload, BuildResult, ChangeApprovalV1, ChangedLinesV1, ContentsV1, FileLinesV1, LandingMethod, RequestedV1,
+    Text,
 };
 use redlatch_types::{Bytes, Digest, Name};
 use redlatch_verifier::evaluate::{Case, Evaluator, Report};
@@ -46,8 +47,9 @@ impl Change {
     }
 }
 
+/// The id of a commit that builds on no other commit of a stack.
 fn id(tree: [u8; 3], salt: Digest) -> Bytes {
-    Bytes([&tree, &salt.0[..17]].concat())
+    Bytes([&tree, &salt.0[..15], &[0, 0]].concat())
 }
 
 /// The id of a commit in a stack, above `depth` other commits. All copies of a stack change the same lines.
@@ -69,6 +71,17 @@ pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
     let lines = ChangedLinesV1 { files: (bottom..=top).map(file).collect() };
     ContentsV1 { tree: head.clone(), ancestors_optional: Some(ancestors), rebased_from_optional: None }
         .with_lines(Some(&lines))
+}
+
+/// The contents that a proposer lists for a landing outside the queue: one commit, which adds one line to a file of its
+/// own. Without that list, persons decide every landing after the first rollback. `None` for any other action.
+pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<ContentsV1>> {
+    let commit = &payload.land()?.new;
+    let path = u32::from_be_bytes(*Digest::of(&commit.0).0.first_chunk()?);
+    let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![path], removed: Vec::new() }] };
+    let contents =
+        ContentsV1 { tree: commit.clone(), ancestors_optional: Some(Vec::new()), rebased_from_optional: None };
+    Some(Box::new(contents.with_lines(Some(&lines))))
 }
 
 /// The result of a successful build of `commit` for the request. `change` is the digest of the change.

@@ -18,6 +18,7 @@ use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
+use crate::builds::listed_contents;
 use crate::organism::{GATE, OFFICER, Organism, authenticator};
 use crate::seed::Rng;
 
@@ -56,6 +57,7 @@ impl Organism {
             applicable_grant_id: proposer.grant,
             executor_subject_id_optional: gate,
             evidence: evidence.into_iter().collect(),
+            contents_optional: listed_contents(&payload),
             ..ProposalV1::new(
                 Name::new(resource.realm()).expect("the name is valid"),
                 payload,
@@ -116,30 +118,16 @@ impl Organism {
                 green: self.green(authority, intent, rng)?,
                 receipts,
             })),
-            Basis::Approval(approval) => {
-                // If the journal records approvals when they arrive, the command does not carry the approval.
-                let approvals = match authority.records_approvals() {
-                    true => Vec::new(),
-                    false => vec![approval],
-                };
-                self.decide_by_persons(authority, intent, approvals, rng)?
-            }
+            Basis::Approval(_) => self.decide_by_persons(authority, intent, rng)?,
         })
     }
 
-    /// The decision of persons with these approvals and those that the journal has recorded. `None` if the
-    /// intent is unknown.
-    pub fn decide_by_persons(
-        &self,
-        authority: &Authority,
-        intent: IntentDigest,
-        approvals: Vec<HumanApprovalV1>,
-        rng: &mut Rng,
-    ) -> Option<RawCommand> {
+    /// The decision of persons on the approvals that the journal has recorded. `None` if the intent is unknown.
+    pub fn decide_by_persons(&self, authority: &Authority, intent: IntentDigest, rng: &mut Rng) -> Option<RawCommand> {
         Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
             intent_digest: intent,
             green: self.green(authority, intent, rng)?,
-            approvals,
+            approvals: Vec::new(),
             confirmations: Vec::new(),
         })))
     }

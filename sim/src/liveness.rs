@@ -23,12 +23,12 @@ use crate::world::{Failure, World};
 /// How long `settle` waits for each of its conditions.
 pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Ends every fault and waits until the cluster serves and all nodes agree. The nodes in `without` stay down.
-pub async fn settle(world: &mut World, load: &Workload, without: &[u64]) -> Result<(), Failure> {
+/// Ends every fault and waits until the cluster serves and all nodes agree. Retired nodes stay down.
+pub(crate) async fn settle(world: &mut World, load: &Workload) -> Result<(), Failure> {
     world.stage.note(Who::World, "the faults end");
-    world.repair_without(without);
+    world.repair();
     world.mark_faults_ended();
-    let members: Vec<u64> = world.nodes().filter(|node| !without.contains(node)).collect();
+    let members = world.members();
     world.until("every node runs", SETTLE_TIMEOUT, |world| all_nodes_run(world, &members)).await?;
     world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
     wait_until_serving(world, load).await?;

@@ -15,17 +15,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis_at};
-use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_journal::{Authority, founding};
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::limits::{MINUTE_MS, MISSION_LEVEL};
+use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::policy::{NodeKeys, Policy};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
+use crate::builds::listed_contents;
 use crate::policies::RUNNER;
 use crate::seed::{Rng, Seed};
 pub use outbox::Outbox;
@@ -100,9 +100,7 @@ impl Organism {
         subjects.push(subject(seed, OFFICER, ActorKind::Operator));
         let humans = persons.iter();
         subjects.extend(humans.map(|name| subject(seed, name, ActorKind::Human)));
-        if feature_level >= MISSION_LEVEL {
-            subjects.push(subject(seed, RUNNER, ActorKind::Runner));
-        }
+        subjects.push(subject(seed, RUNNER, ActorKind::Runner));
         let parties = Parties {
             organism_name: parse_name("simulated"),
             created_at,
@@ -154,11 +152,6 @@ impl Organism {
     pub fn node_keys(&self, node: u64) -> NodeSigningKeys {
         let key = |kind: &str| self.seed.key(&format!("{} {kind}", node_name(node))).into();
         NodeSigningKeys { log: key("log"), cosigner: key("cosigner"), record: key("record") }
-    }
-
-    /// The roster entry of a node that joins as a learner.
-    pub fn newcomer(&self, node: u64) -> RosterNode {
-        RosterNode { seat: Seat::Learner, ..roster_node(self.seed, node) }
     }
 
     /// The signing key of the party or subject with this name.
@@ -250,20 +243,6 @@ impl Organism {
         RawCommand::ProveStopPath(pulse, heard)
     }
 
-    /// The command that raises the feature level to `SERVED_LEVEL`, with each node's statement that it supports it.
-    pub fn raise_level(&self) -> RawCommand {
-        let support = |node| {
-            let record = FeatureSupportV1 {
-                node_id: NodeId(node),
-                roster_epoch: self.genesis.roster.roster_epoch,
-                feature_level: SERVED_LEVEL,
-            };
-            let key = self.seed.key(&format!("{} record", node_name(node)));
-            Envelope::seal(self.scope(), &key, &record)
-        };
-        RawCommand::RaiseFeatureLevel(self.nodes().map(support).collect())
-    }
-
     /// Signs a command of an agent. `key` is its idempotency key.
     fn originate(&self, agent: u64, now: u64, key: EventId, payload: &[u8]) -> Envelope {
         self.originate_as(&agent_name(agent), ActorKind::Agent, now, key, payload)
@@ -287,9 +266,10 @@ impl Organism {
         self.propose(agent, now, key, &self.proposal(agent, now, key))
     }
 
-    /// A request to freeze a proposal.
+    /// A request to freeze a proposal. It adds the contents of a landing.
     pub fn propose(&self, agent: u64, now: u64, key: EventId, proposal: &ProposalV1) -> RawCommand {
-        let payload = proposal.to_canonical();
+        let payload =
+            ProposalV1 { contents_optional: listed_contents(&proposal.payload), ..proposal.clone() }.to_canonical();
         RawCommand::FreezeIntent(self.originate(agent, now, key, &payload), Bytes(payload))
     }
 
@@ -516,7 +496,7 @@ fn person_key(seed: Seed, person: &str, created_at: u64) -> HumanKeyV1 {
     enrolled.expect("an Ed25519 key is valid")
 }
 
-fn roster_node(seed: Seed, node: u64) -> RosterNode {
+pub(crate) fn roster_node(seed: Seed, node: u64) -> RosterNode {
     let name = node_name(node);
     let key = |kind: &str| seed.key(&format!("{name} {kind}")).public_key();
     RosterNode {

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_promises::facts::involved_subjects;
 use redlatch_types::event::{Basis, Event};
-use redlatch_types::limits::{APPROVAL_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActionClass, HumanKeyV1, Owned, OwnerRule, Owners, ResourceRef};
 use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
@@ -35,7 +34,6 @@ pub struct Ending {
 /// The persons of the organism, with their answers.
 #[derive(Clone, Debug, Default)]
 pub struct Persons {
-    feature_level: u64,
     /// The number of approvals that the constitution requires.
     required: u64,
     keys: BTreeMap<HumanKeyId, HumanKeyV1>,
@@ -47,8 +45,7 @@ pub struct Persons {
     answers: BTreeMap<IntentDigest, BTreeMap<SubjectId, bool>>,
     /// By intent that uses the approvals of a review in the landing queue: that review.
     reviews: BTreeMap<IntentDigest, IntentDigest>,
-    /// By position: the ends of intents. Below [`APPROVAL_LEVEL`] there are none, because the journal records no
-    /// answers.
+    /// By position: the ends of intents.
     pub endings: BTreeMap<u64, Ending>,
 }
 
@@ -57,13 +54,11 @@ impl Persons {
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
             Event::Bootstrapped(genesis, _) => {
-                self.feature_level = genesis.feature_level;
                 self.required = genesis.constitution.human_approvals_required;
                 let keys = genesis.human_keys.iter();
                 self.keys.extend(keys.map(|key| (key.id(), key.clone())));
                 self.scopes.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.scopes.clone())));
             }
-            Event::FeatureLevelRaised(level, _) => self.feature_level = *level,
             Event::ConstitutionAmended(it) => {
                 self.required = it.human_approvals_required;
                 self.owner_rules = it.owner_rules();
@@ -97,9 +92,6 @@ impl Persons {
 
     /// Records the end of an intent. `counted` has the approvers, if persons approved it.
     fn end(&mut self, position: u64, intent: IntentDigest, counted: Option<BTreeSet<SubjectId>>) {
-        if self.feature_level < APPROVAL_LEVEL {
-            return;
-        }
         // If the intent uses a review, the persons have answered that review.
         let answered_intent = self.reviews.get(&intent).unwrap_or(&intent);
         let ending = Ending {
@@ -124,7 +116,7 @@ impl Persons {
         });
         let is_in_scope = |person: &SubjectId| {
             let mut scopes = self.scopes.get(person).into_iter().flatten();
-            self.feature_level < TEAM_LEVEL || scopes.any(|it| it.as_str() == resource.realm())
+            scopes.any(|it| it.as_str() == resource.realm())
         };
         usable.map(|key| key.subject_id.clone()).filter(is_in_scope).collect()
     }

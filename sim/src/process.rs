@@ -19,7 +19,6 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::world;
 use redlatch_base::{PeerIdentity, Role, exit};
 use redlatch_journal::Authority;
-use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_model::settings::{DiskLimits, PartyAddresses, Timing};
 use redlatch_node::quarantine::{Finding, Quarantine};
 use redlatch_node::{NodeParts, NodeProcess, StartFailure};
@@ -29,12 +28,12 @@ use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_store::{Durability, Engine, SimDisk};
 use redlatch_types::Digest;
-use redlatch_types::limits::ADMISSION_LEVEL;
+use redlatch_types::limits::LATEST_LEVEL;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};
 use crate::half_open::HalfOpen;
 use crate::history::{DiskEvent, History};
-use crate::organism::{Organism, SEATS, node_name};
+use crate::organism::{Organism, node_name};
 use crate::refs::Refs;
 use crate::replayed_messages::SentMessages;
 use crate::states::States;
@@ -154,7 +153,7 @@ impl Seat {
             stage,
             may_rejoin: AtomicBool::new(false),
             has_quarantine: AtomicBool::new(false),
-            build: AtomicU64::new(SERVED_LEVEL),
+            build: AtomicU64::new(LATEST_LEVEL),
             crash_trap: CrashTrap::default(),
             disk_bug,
             inner: Mutex::new(SeatState {
@@ -290,11 +289,9 @@ impl Seat {
         let organism = &stage.organism;
         let engine = RecordedEngine::open(&self.disk(), self.id, stage, &self.crash_trap, self.disk_bug)
             .map_err(|fault| StartFailure::Raft(fault.into()))?;
-        // Below `ADMISSION_LEVEL`, the configuration must list the address of every node that may ever join. The roster
-        // decides which of these nodes are called.
-        let has_admissions = organism.genesis.feature_level >= ADMISSION_LEVEL;
-        let configured = if has_admissions { organism.nodes() } else { SEATS };
-        let others = configured.filter(|node| *node != self.id);
+        // The configuration lists the nodes that existed when this node was installed. The node learns the addresses of
+        // later nodes from their admissions.
+        let others = (1..=self.id.max(*organism.nodes().end())).filter(|node| *node != self.id);
         let peers: BTreeMap<String, String> = others.map(|node| (node_name(node), peers_address(node))).collect();
         let diagnostics = Diagnostics::default();
         Ok(NodeParts {

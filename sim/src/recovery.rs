@@ -103,7 +103,7 @@ mod tests {
     use redlatch_journal::EntryId;
     use redlatch_types::Canonical;
     use redlatch_types::command::RawCommand;
-    use redlatch_types::limits::PROOF_LEVEL;
+    use redlatch_types::limits::LATEST_LEVEL;
 
     use super::*;
     use crate::organism::PERSON;
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn the_act_begins_the_next_history() {
-        let organism = Organism::new(Seed(1), 3, &[PERSON], PROOF_LEVEL - 1, 1_000);
+        let organism = Organism::new(Seed(1), 3, &[PERSON], LATEST_LEVEL, 1_000);
         let mut state = State::default();
         let genesis = RawCommand::Bootstrap(organism.sealed.clone());
         let entry = EntryId { term: 1, leader: 1, index: 1 };

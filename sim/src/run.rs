@@ -1,5 +1,5 @@
-//! Runs one scenario on one seed: builds the simulation, runs the scenario, replays the journal and keeps the
-//! trace.
+//! Runs one scenario on one seed: builds the simulation, runs the scenario, waits until its work has settled,
+//! replays the journal and keeps the trace.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use madsim::runtime::Runtime;
 use redlatch_journal::replay::decide_again;
 
 use crate::disk::DiskBug;
-use crate::liveness::all_leaves;
+use crate::liveness::{all_leaves, settle};
+use crate::parties::Parties;
 use crate::planted::Plant;
 use crate::scenarios::{Options, Scenario};
 use crate::seed::Seed;
@@ -39,14 +40,24 @@ pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> 
     runtime.block_on(async {
         let nodes = options.nodes.unwrap_or(scenario.nodes);
         let mut world = World::new(seed, nodes, scenario, trace.clone(), disk_bug);
-        let verdict = (scenario.run)(&mut world, options).await;
-        let verdict = verdict.and_then(|counts| replay_journal(&world).map(|()| counts));
+        let verdict = run_to_end(&mut world, scenario, options).await;
         if verdict.is_err() {
             world.log_states();
         }
         world.stage.note(Who::World, last_event(&verdict));
         Report { verdict, span: world.stage.begun.elapsed(), steps: world.steps, operations: world.operations, trace }
     })
+}
+
+/// Runs the scenario, and then the checks with which every scenario ends.
+async fn run_to_end(world: &mut World, scenario: &Scenario, options: &Options) -> Result<Counts, Failure> {
+    let load = (scenario.run)(world, options).await?;
+    settle(world, &load).await?;
+    if let Some(exit) = world.parties.get().and_then(Parties::ended) {
+        return Err(Failure::Unexpected(exit));
+    }
+    replay_journal(world)?;
+    Ok(load.counts())
 }
 
 /// Passes the longest journal of a running node through the code of `journal verify`.

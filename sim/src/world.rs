@@ -83,6 +83,8 @@ struct SimulatedNode {
     seat: Arc<Seat>,
     handle: NodeHandle,
     is_up: bool,
+    /// Whether the node has left the cluster, or is lost for good.
+    is_retired: bool,
 }
 
 /// The world of one run.
@@ -110,7 +112,7 @@ impl World {
     /// Creates a world with `nodes` running nodes, the scenario's persons, healthy disks and a healthy network.
     /// Call it inside the simulation.
     pub fn new(seed: Seed, nodes: u64, scenario: &Scenario, trace: Trace, disk_bug: DiskBug) -> World {
-        let organism = Organism::new(seed, nodes, scenario.persons(), scenario.feature_level(), now_unix_ms());
+        let organism = Organism::new(seed, nodes, scenario.persons(), scenario.first_level(), now_unix_ms());
         let organism = if scenario.is_on_one_server() { organism.on_one_server() } else { organism };
         let stage = Stage {
             organism: Arc::new(organism),
@@ -154,7 +156,7 @@ impl World {
             .ip(format!("10.0.0.{id}").parse().expect("an address"))
             .init(move || Arc::clone(&node_seat).run_process())
             .build();
-        self.simulated_nodes.push(SimulatedNode { seat, handle, is_up: true });
+        self.simulated_nodes.push(SimulatedNode { seat, handle, is_up: true, is_retired: false });
         self.set_sync_time(id, HEALTHY_MS);
         id
     }
@@ -446,8 +448,18 @@ impl World {
         }
     }
 
-    /// Ends every fault and starts every node except those in `without`.
-    pub fn repair_without(&mut self, without: &[u64]) {
+    /// Marks a node that need not run or agree with the others any more. It does not stop the node.
+    pub fn retire(&mut self, node: u64) {
+        self.simulated_node_mut(node).is_retired = true;
+    }
+
+    /// The numbers of the nodes that are not retired.
+    pub fn members(&self) -> Vec<u64> {
+        self.nodes().filter(|node| !self.simulated_node(*node).is_retired).collect()
+    }
+
+    /// Ends every fault and starts every node that is not retired.
+    pub fn repair(&mut self) {
         self.apply_fault(Fault::Heal);
         self.apply_fault(Fault::ResumeAll);
         self.apply_fault(Fault::SlowNetwork(HEALTHY_MS));
@@ -458,7 +470,7 @@ impl World {
             self.apply_fault(Fault::Clock(node, 0, 100));
             self.seat(node).disk().fail_syncs(0);
         }
-        self.nodes().filter(|node| !without.contains(node)).for_each(|node| self.start(node));
+        self.members().into_iter().for_each(|node| self.start(node));
     }
 
     fn simulated_node(&self, node: u64) -> &SimulatedNode {

@@ -6,13 +6,14 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload, RosterVerifier, SubjectPayload,
-    Text,
+    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload, RosterNode, RosterVerifier, Seat,
+    SubjectPayload, Text,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
 
 use super::NextStep;
-use crate::organism::{OFFICER, Organism, PERSON, REPOSITORY, agent_name};
+use crate::organism::{OFFICER, Organism, PERSON, REPOSITORY, agent_name, roster_node};
+use crate::process::{clients_address, peers_address};
 
 /// The next step for a temporary helper, who is enrolled, gets another key and leaves.
 pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) -> NextStep {
@@ -64,6 +65,17 @@ pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[Pub
         address: Text::default(),
         peer_address: Text::default(),
     }
+}
+
+/// The roster entry of a node that joins as a learner. The other processes learn its addresses from its admission.
+pub(crate) fn newcomer(organism: &Organism, number: u64) -> RosterNode {
+    let node = roster_node(organism.seed, number);
+    let admission = AdmissionV1 {
+        address: Text::lossy(&clients_address(number)),
+        peer_address: Text::lossy(&peers_address(number)),
+        ..admission(organism, "node", node.name.as_str(), &[node.log_key, node.cosigner_key, node.record_key])
+    };
+    RosterNode { seat: Seat::Learner, admission_optional: Some(Box::new(admission)), ..node }
 }
 
 /// The next step for a person's second authenticator, which is enrolled, replaced and revoked.

@@ -31,7 +31,7 @@ fn check(history: &History) -> Result<(), String> {
 mod tests {
     use redlatch_types::Digest;
     use redlatch_types::checkpoint::{Checkpoint, Origin, Stage};
-    use redlatch_types::limits::PROOF_LEVEL;
+    use redlatch_types::limits::LATEST_LEVEL;
 
     use super::*;
     use crate::organism::{Organism, PERSON};
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn rejects_a_new_head_of_the_lost_history() {
-        let organism = Organism::new(Seed(1), 3, &[PERSON], PROOF_LEVEL - 1, 1_000).id();
+        let organism = Organism::new(Seed(1), 3, &[PERSON], LATEST_LEVEL, 1_000).id();
         let head = |history, size| Checkpoint {
             origin: Origin { stage: Stage::Development, organism, history },
             size,

@@ -6,17 +6,15 @@
 use std::time::Duration;
 
 use redlatch_types::NodeId;
-use redlatch_types::records::{AdmissionV1, JoiningV1, RosterNode, RosterPayload, Text};
+use redlatch_types::records::{JoiningV1, RosterNode, RosterPayload};
 
 use super::organism::{FREE_AGENT, START_TIMEOUT, land, run_outside, wait_until_ready};
 use super::{expect, first_leader};
 use crate::faults::Fault;
-use crate::goals::members::{admission, client};
-use crate::liveness::settle;
+use crate::goals::members::{admission, client, newcomer};
 use crate::parties::Parties;
 use crate::party_faults::all_parties;
-use crate::process::{clients_address, peers_address};
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// How long a change of the organism may take.
@@ -28,7 +26,7 @@ const LEARNING_TIME: Duration = Duration::from_secs(2);
 /// Runs the scenario. Between the lawful changes it tries forged changes, which the journal must refuse.
 ///
 /// At the end a second founding node dies, so the last landing succeeds only if every party works with the new node.
-pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn node_is_replaced(world: &mut World) -> Result<Workload, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     let leader = first_leader(world).await?;
@@ -57,8 +55,8 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
     world.run(Duration::from_secs(5)).await?;
     world.apply_fault(Fault::Kill(leader));
     land(world, &parties, &load, FREE_AGENT, "with the vote of the newcomer").await?;
-    settle(world, &load, &[dead]).await?;
-    Ok(load.counts())
+    world.retire(dead);
+    Ok(load)
 }
 
 /// Tries to admit two agents, whose real key is key 1. The first admission shows people key 2 instead, so the journal
@@ -78,22 +76,9 @@ async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure>
 
 /// People decide that a new node takes the place of a dead one.
 async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failure> {
-    let number = world.nodes().end() + 1;
-    let node = world.stage.organism.newcomer(number);
-    let admission = AdmissionV1 {
-        address: Text::lossy(&clients_address(number)),
-        peer_address: Text::lossy(&peers_address(number)),
-        ..admission(
-            &world.stage.organism,
-            "node",
-            node.name.as_str(),
-            &[node.log_key, node.cosigner_key, node.record_key],
-        )
-    };
     let node = RosterNode {
-        admission_optional: Some(Box::new(admission)),
         joining_optional: Some(JoiningV1 { replaces_optional: Some(NodeId(dead)) }),
-        ..node
+        ..newcomer(&world.stage.organism, world.nodes().end() + 1)
     };
     let (load, mut rng) = (load.clone(), world.seed.rng("joining"));
     let joined = run_outside(world, async move { load.change_roster(RosterPayload::Join(node), &mut rng).await });

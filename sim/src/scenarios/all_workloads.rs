@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// How many times the leader is killed.
@@ -19,7 +18,7 @@ const DRILL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs the scenario. The invariants check that the stops are obeyed. This function only checks that the drill has
 /// included at least one rollback and one admission.
-pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn under_reds(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::for_drill(world);
     let mut rng = world.seed.rng("scenario");
     for _ in 0..KILLS {
@@ -33,9 +32,8 @@ pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
     let is_over = |_: &World| (load.counts().of("drills") > 0).then_some(());
     let what = "a RED has met each kind of work, and every stop is reset";
     world.until(what, DRILL_TIMEOUT, is_over).await?;
-    settle(world, &load, &[]).await?;
     let journal = &world.stage.history().journal;
     let counts = [journal.rollbacks.len(), journal.admitted.len()];
     expect(!counts.contains(&0), || format!("the drill lacks a rollback or an admission: {counts:?}"))?;
-    Ok(load.counts())
+    Ok(load)
 }

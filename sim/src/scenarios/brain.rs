@@ -9,8 +9,8 @@ use madsim::runtime::Handle;
 use redlatch_base::world::set_disk;
 
 use super::{expect, first_leader};
-use crate::liveness::{SETTLE_TIMEOUT, settle};
-use crate::workload::{BrainHost, Counts, Workload};
+use crate::liveness::SETTLE_TIMEOUT;
+use crate::workload::{BrainHost, Workload};
 use crate::world::{Failure, World};
 
 /// How many times the service starts. Each process ends with a power loss.
@@ -18,7 +18,7 @@ const PROCESSES: u64 = 3;
 /// The delay of the slow disk. It is long enough that some jobs miss their deadline.
 const DISK_TIME: Duration = Duration::from_millis(250);
 
-pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn brain(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     first_leader(world).await?;
     let (host, mut rng) = (BrainHost::new(&load), world.seed.rng("brain faults"));
@@ -39,9 +39,8 @@ pub(super) async fn brain(world: &mut World) -> Result<Counts, Failure> {
         host.records.crash();
         host.checkpoints.crash();
     }
-    settle(world, &load, &[]).await?;
     let counts = load.counts();
     // Without an eviction, each process would load each of the three brains at most once.
     expect(counts.of("brains loaded") > 3 * PROCESSES, || format!("no brain was evicted: {counts}"))?;
-    Ok(counts)
+    Ok(load)
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use redlatch_types::records::{OutcomeKind, RedScope};
 use redlatch_types::{IntentDigest, Refusal};
 
-use super::organism::{STEP_TIMEOUT, final_counts, is_committed, raise, run_outside, wait_for_complete_stops};
+use super::organism::{STEP_TIMEOUT, is_committed, raise, run_outside, wait_for_complete_stops};
 use super::parties::begin;
 use super::relays::wait_until_reported;
 use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::organism::GATE;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// Number of calls during which the effectors are killed.
@@ -32,7 +32,7 @@ const REFUNDS: [(&str, bool, u64); 4] = [("a", false, 1), ("b", false, 1), ("a",
 
 /// Kills the effectors, and sometimes the leader, at a random moment of each call. At the end a RED stops a committed
 /// call, which must then never start.
-pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn calls(world: &mut World) -> Result<Workload, Failure> {
     world.stage.history().gate.has_effectors = true;
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
@@ -62,11 +62,11 @@ pub(super) async fn calls(world: &mut World) -> Result<Counts, Failure> {
     world.run(RESTART_TIME).await?;
     let has_started = world.stage.history().gate.moved.iter().any(|it| it.intent == stopped);
     expect(!has_started, || "a stopped call has started".to_owned())?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// In each round two agents ask for the same refund, and the leader is killed. A person approves every frozen call.
-pub(super) async fn repeated(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn repeated(world: &mut World) -> Result<Workload, Failure> {
     world.stage.history().gate.has_effectors = true;
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
@@ -92,7 +92,7 @@ pub(super) async fn repeated(world: &mut World) -> Result<Counts, Failure> {
         }
         expect(runs == expected_runs, || format!("{runs} calls ran in round {round}, expected {expected_runs}"))?;
     }
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 async fn approve_and_run(world: &mut World, load: &Workload, intent: IntentDigest) -> Result<(), Failure> {

@@ -12,10 +12,9 @@ use redlatch_types::{Digest, IntentDigest, Refusal};
 use super::organism::{FREE_AGENT, START_TIMEOUT, is_committed, raise, run_outside, subject, wait_until_ready};
 use super::{expect, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
 use crate::parties::Parties;
 use crate::party_faults::all_parties;
-use crate::workload::{Candidate, Counts, Workload};
+use crate::workload::{Candidate, Workload};
 use crate::world::{Failure, World};
 
 /// How long a step may take. This includes the time until a dead runner's lease on its job expires.
@@ -27,7 +26,7 @@ const STOPPED_AGENT: u64 = 2;
 type Outcome = Result<IntentDigest, Refusal>;
 
 /// Runs the scenario. It tries one landing for each fault, and one for each way in which a check can end.
-pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn checks(world: &mut World) -> Result<Workload, Failure> {
     let (_, load) = start_with_check(world).await?;
     let runner = start_runner(world, &load, "first runner").await?;
     let landing = begin_landing(world, &load, FREE_AGENT, Candidate::Good).await?;
@@ -62,8 +61,8 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
     let has_ended = |_: &World| (load.counts().of("checks ended early") > ended_early).then_some(());
     world.until("the runner ends the stopped check", STEP_TIMEOUT, has_ended).await?;
 
-    settle(world, &load, &[leader]).await?;
-    Ok(load.counts())
+    world.retire(leader);
+    Ok(load)
 }
 
 /// Starts all parties, and waits until people have added the check to the constitution.

@@ -6,8 +6,7 @@ use redlatch_types::command::RawCommand;
 use super::hostile_coordinator::{AGENT, HostileCoordinator, OTHER_AGENT, TICK_AGE, authorize};
 use super::{another_leader, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// How far the nodes' clocks advance under each leader. A decision is still valid after three such steps, and has
@@ -16,7 +15,7 @@ const TIME_PER_LEADER_MS: i64 = 85_000;
 
 /// Two decisions wait while one leader after another is killed. Each new leader tries to decide again. The
 /// decisions must still expire at the time that the first leader gave them.
-pub(super) async fn across_leaders(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn across_leaders(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let mut coordinator = HostileCoordinator::begin(world).await?;
     let prepared_later = coordinator.freeze_and_decide(AGENT).await?;
@@ -35,8 +34,7 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Counts, Failure>
         let what = format!("{step} under the fifth leader");
         coordinator.expect_refused(&what, command).await?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Moves all clocks ahead by another `TIME_PER_LEADER_MS`, kills the leader, and attaches the coordinator to the next
@@ -54,5 +52,5 @@ async fn replace_leader(coordinator: &mut HostileCoordinator<'_>, leader_number:
     let raft = world.seat(next).raft();
     coordinator.raft =
         raft.ok_or_else(|| Failure::Unexpected(format!("n{next} is down, though it was just elected")))?;
-    Ok(())
+    coordinator.prove_stop_path().await
 }

@@ -14,15 +14,15 @@ use super::{Options, another_leader, expect, first_leader};
 use crate::disk::CrashAt;
 use crate::faults::Fault;
 use crate::history::{DiskEvent, VoteSeen};
-use crate::liveness::{SETTLE_TIMEOUT, settle};
-use crate::workload::{Counts, Plan, Workload};
+use crate::liveness::SETTLE_TIMEOUT;
+use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
 /// How many log entries a node misses while it is down. The leader keeps fewer entries than this after a snapshot.
 const ENTRIES_AWAY: u64 = 1_300;
 
 /// All nodes lose power at the same moment, under load.
-pub(super) async fn all_lose_power(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn all_lose_power(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let mut rng = world.seed.rng("scenario");
     first_leader(world).await?;
@@ -38,12 +38,11 @@ pub(super) async fn all_lose_power(world: &mut World, options: &Options) -> Resu
         world.run(Duration::from_millis(rng.below(500))).await?;
         world.apply_fault(Fault::StartAll);
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A node loses power right after it has voted.
-pub(super) async fn voter_loses_power(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn voter_loses_power(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     for _ in 0..4 {
         let leader = first_leader(world).await?;
@@ -63,8 +62,7 @@ pub(super) async fn voter_loses_power(world: &mut World) -> Result<Counts, Failu
         world.apply_fault(Fault::Heal);
         world.run(Duration::from_secs(3)).await?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// The last vote that the node's disk reported as synced.
@@ -99,7 +97,7 @@ async fn crashes_at_truncation(world: &mut World, old_leader: u64) -> Result<boo
 }
 
 /// A deposed leader truncates its log and loses power before it appends the new entries.
-pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let mut old_leader = first_leader(world).await?;
     // Clients still reach a leader that is cut off. It appends entries alone, which must be truncated later.
@@ -112,12 +110,11 @@ pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Counts, Fa
     world.start(old_leader);
     let is_running = |world: &World| world.seat(old_leader).raft();
     world.until("the node runs again, because a truncation is no rollback", SETTLE_TIMEOUT, is_running).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// An fsync fails: the process exits and the others continue.
-pub(super) async fn failed_sync(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn failed_sync(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let leader = first_leader(world).await?;
     for victim in [leader, world.next_node(leader)] {
@@ -131,12 +128,11 @@ pub(super) async fn failed_sync(world: &mut World) -> Result<Counts, Failure> {
         world.until("the others continue", Duration::from_secs(15), served).await?;
         world.start(victim);
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A node restarts with an earlier image of its own disk. It must say so and never vote again.
-pub(super) async fn rolled_back(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn rolled_back(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let leader = first_leader(world).await?;
     let victim = world.next_node(leader);
@@ -150,20 +146,20 @@ pub(super) async fn rolled_back(world: &mut World) -> Result<Counts, Failure> {
     world.run(Duration::from_secs(5)).await?;
     expect(world.leader().is_none(), || "a rolled-back node helped to elect a leader".into())?;
     world.start(leader);
-    settle(world, &load, &[victim]).await?;
-    Ok(load.counts())
+    world.retire(victim);
+    Ok(load)
 }
 
 /// A node restarts with an empty disk. It must say so and never vote again.
-pub(super) async fn wiped(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn wiped(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let leader = first_leader(world).await?;
     let victim = world.next_node(leader);
     world.run(Duration::from_secs(4)).await?;
     world.replace_disk(victim, SimDisk::new());
     expect_rollback_refusal(world, victim).await?;
-    settle(world, &load, &[victim]).await?;
-    Ok(load.counts())
+    world.retire(victim);
+    Ok(load)
 }
 
 /// Starts the node, and checks that it exits because it has noticed the loss of data on its disk.
@@ -177,7 +173,7 @@ async fn expect_rollback_refusal(world: &mut World, victim: u64) -> Result<(), F
 
 /// A node was down for so long that the others have purged the log entries that it needs. It installs a
 /// snapshot and fetches the leaves.
-pub(super) async fn snapshot(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn snapshot(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan { reds: 1, ..Plan::default() });
     let leader = first_leader(world).await?;
     let absent_node = world.next_node(leader);
@@ -196,8 +192,7 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Counts, Failure> {
         (metrics.snapshot_index > last_index_before && metrics.leaves_missing == 0).then_some(())
     };
     world.until("the snapshot is installed and its leaves are there", SETTLE_TIMEOUT, installed).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Appends many entries that change nothing, with a checkpoint near the end.

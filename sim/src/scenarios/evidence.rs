@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
-use super::organism::{final_counts, run_outside, wait_for_complete_stops};
+use super::organism::{run_outside, wait_for_complete_stops};
 use super::parties::begin;
 use super::{another_leader, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
 use crate::organism::GATE;
-use crate::workload::Counts;
+use crate::workload::Workload;
 use crate::workload::evidence::{Story, Surprise};
 use crate::world::{Failure, World};
 
@@ -20,7 +19,7 @@ const LEADERS_MAX: u64 = 60;
 /// The longest time for which a node leads, in milliseconds.
 const TERM_MS_MAX: u64 = 2_000;
 
-pub(super) async fn evidence(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn evidence(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     across_leaders(world, "the agent earns A3", Story::new(&load, "earn").earn()).await?;
     across_leaders(world, "the agent loses A3", Story::new(&load, "lose").lose()).await?;
@@ -29,10 +28,9 @@ pub(super) async fn evidence(world: &mut World) -> Result<Counts, Failure> {
     world.stage.history().gate.has_effectors = true;
     parties.start(GATE);
     across_leaders(world, "the release is in stable", Story::new(&load, "release").release()).await?;
-    settle(world, &load, &[]).await?;
     // Two runners have reported the agent's error to the sentinel again and again. That must cause exactly one stop.
     wait_for_complete_stops(world, 1).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Runs one part of the story, and kills each leader after a random time until the part has ended. `what` describes the

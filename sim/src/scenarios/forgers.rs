@@ -8,19 +8,18 @@ use redlatch_types::records::RedScope;
 
 use super::expect;
 use super::hostile_coordinator::{DEADLINE, HostileCoordinator};
-use super::organism::{FREE_AGENT, STEP_TIMEOUT, final_counts, land, run_outside, subject};
+use super::organism::{FREE_AGENT, STEP_TIMEOUT, land, run_outside, subject};
 use super::parties::{begin, everything_is_stopped};
 use crate::forged_data::fork::Fork;
 use crate::forged_data::membership;
 use crate::forged_data::snapshot::{self, Wrong};
-use crate::liveness::settle;
 use crate::party_faults::{Party, PartyFault};
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// A leader sends a follower forged snapshots. Each snapshot has one defect, for example that it leaves out a stop.
 /// The follower must reject them all.
-pub(super) async fn forge_snapshots(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn forge_snapshots(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let mut coordinator = HostileCoordinator::begin(world).await?;
     let mut outbox = coordinator.world.stage.organism.outbox();
@@ -32,13 +31,12 @@ pub(super) async fn forge_snapshots(world: &mut World) -> Result<Counts, Failure
         let sent = snapshot::send(stage, raft, to, wrong);
         expect_rejection(&mut coordinator, sent, &format!("a snapshot with wrong {wrong:?}")).await?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A leader sends a follower forged memberships with fewer voters, or with a voter that does not exist. The
 /// follower must reject them all.
-pub(super) async fn forge_memberships(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn forge_memberships(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let mut coordinator = HostileCoordinator::begin(world).await?;
     let leader = coordinator.raft.node_id().0;
@@ -54,8 +52,7 @@ pub(super) async fn forge_memberships(world: &mut World) -> Result<Counts, Failu
         let sent = membership::send(stage, raft, to, voters);
         expect_rejection(&mut coordinator, sent, &what).await?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Runs `sent`, which sends forged data to a follower, and checks that the follower rejects the data.
@@ -86,7 +83,7 @@ const DECEIVED_WITNESS: Party = "vd";
 /// In the first round only the leader has signed the history. In the second round a majority has signed, because the
 /// leader also uses another node's keys. Witness and client must reject both forgeries. After the second forgery, the
 /// witness must also cause a stop of everything.
-pub(super) async fn forge_histories(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn forge_histories(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     land(world, &parties, &load, FREE_AGENT, "first").await?;
     parties.apply_fault(PartyFault::CutFromAllNodes(DECEIVED_WITNESS));
@@ -109,6 +106,5 @@ pub(super) async fn forge_histories(world: &mut World) -> Result<Counts, Failure
     }
     everything_is_stopped(world).await?;
     parties.apply_fault(PartyFault::Heal);
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }

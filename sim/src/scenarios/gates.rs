@@ -10,17 +10,15 @@ use redlatch_types::records::RedScope;
 
 use super::expect;
 use super::organism::{
-    FREE_AGENT, STEP_TIMEOUT, final_counts, freeze, has_fact, land, raise, subject, wait_for_complete_stops,
-    wait_until_ready,
+    FREE_AGENT, STEP_TIMEOUT, freeze, has_fact, land, raise, subject, wait_for_complete_stops, wait_until_ready,
 };
 use super::parties::begin;
 use crate::faults::Fault;
 use crate::history::Fact;
-use crate::liveness::settle;
 use crate::organism::{ACTUATOR, GATE, SENTINEL};
 use crate::parties::Parties;
 use crate::party_faults::PartyFault;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// After this time, every earlier answer that allowed the gate to move a ref has expired.
@@ -36,7 +34,7 @@ const HELD_AGENT: u64 = 3;
 
 /// Runs the scenario: several landings at once, a gate that is killed after a claim, a RED that no node knows, and a
 /// RED that undoes a landing. Each of the last three steps adds one stop.
-pub(super) async fn under_stops(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn under_stops(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     let landed_first = land_at_the_same_time(world, &load).await?;
     kill_gate_after_its_claim(world, &parties, &load).await?;
@@ -45,8 +43,7 @@ pub(super) async fn under_stops(world: &mut World) -> Result<Counts, Failure> {
     let free = land(world, &parties, &load, FREE_AGENT, "last").await?;
     wait_until_landed(world, free).await?;
     wait_until_gate_is_idle(world).await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Several agents land changes at the same time, so their pushes meet at the gate. Returns the first landing.

@@ -25,12 +25,12 @@ use redlatch_types::{Bytes, Canonical, CapabilityId, EventId, IntentDigest, Mark
 
 use crate::faults::Fault;
 use crate::forged_commands::{self, Forgery};
-use crate::liveness::{SETTLE_TIMEOUT, settle};
+use crate::liveness::SETTLE_TIMEOUT;
 use crate::organism::Organism;
 use crate::process::Raft;
 use crate::seed::Rng;
 use crate::trace::Who;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// The agents whose intents the coordinator uses.
@@ -44,7 +44,7 @@ const AHEAD_MS: i64 = 15 * 60 * 1_000;
 pub(super) const TICK_AGE: Duration = Duration::from_millis(1_100);
 
 /// The scenario `hostile_coordinator`.
-pub(super) async fn run_hostile_coordinator(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn run_hostile_coordinator(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let mut coordinator = HostileCoordinator::begin(world).await?;
     coordinator.forge_callers().await?;
@@ -53,8 +53,7 @@ pub(super) async fn run_hostile_coordinator(world: &mut World) -> Result<Counts,
     coordinator.misuse_transactions(decision).await?;
     coordinator.use_expired_permissions().await?;
     coordinator.try_stops(&load).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A decided intent.
@@ -75,7 +74,7 @@ pub(super) struct HostileCoordinator<'a> {
 
 /// Proposals, and the honest steps that lead to a forbidden one.
 impl<'a> HostileCoordinator<'a> {
-    /// Starts in the leader once the genesis is applied, and activates the verifiers' group key.
+    /// Starts in the leader once the genesis is applied. Activates the verifiers' group key, and proves the stop path.
     pub(super) async fn begin(world: &'a mut World) -> Result<HostileCoordinator<'a>, Failure> {
         let leader_with_genesis = |world: &World| {
             let (_, raft) = world.leader()?;
@@ -87,7 +86,19 @@ impl<'a> HostileCoordinator<'a> {
         let mut coordinator = HostileCoordinator { world, raft, rng };
         let confirmations = coordinator.world.stage.organism.key_confirmations();
         coordinator.expect_accepted("the quorum's key", confirmations).await?;
+        coordinator.prove_stop_path().await?;
         Ok(coordinator)
+    }
+
+    /// Proves the stop path at the present time. Call it after the clocks have jumped. Otherwise the journal refuses
+    /// every step for its old proof, and the scenario tests no other rule.
+    pub(super) async fn prove_stop_path(&mut self) -> Result<(), Failure> {
+        // A pulse names the state time. The first pulse makes the leader write a tick, so the second one is recent.
+        for what in ["a test pulse", "a recent test pulse"] {
+            let proof = self.build_from_state(|organism, state| Some(organism.prove_stop_path(state)))?;
+            self.expect_accepted(what, proof).await?;
+        }
+        Ok(())
     }
 
     /// Proposes a command and checks the invariants. Returns the journal's answer.
@@ -276,6 +287,7 @@ impl HostileCoordinator<'_> {
         let nodes = self.world.stage.organism.nodes();
         nodes.for_each(|node| self.world.apply_fault(Fault::Clock(node, AHEAD_MS, 100)));
         self.world.run(TICK_AGE).await?;
+        self.prove_stop_path().await?;
         self.expect_refused("COMMIT after its deadline", RawCommand::Commit(transaction)).await?;
         let claim = self.world.stage.organism.claim(&claim);
         self.expect_refused("a claim after its deadline", claim).await

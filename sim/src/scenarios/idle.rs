@@ -19,11 +19,11 @@ use super::parties::begin;
 use super::withholding_leaders::{make_hostile_node_lead, state_time};
 use super::{Options, expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
-use crate::liveness::{all_leaves, settle};
+use crate::liveness::all_leaves;
 use crate::parties::Parties;
 use crate::party_faults::{PartyFault, all_parties};
 use crate::trace::Who;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// The size of one jump of the clocks. The proof of the stop path expires within one jump.
@@ -35,7 +35,7 @@ const TICKED_WITHIN: Duration = Duration::from_secs(12);
 /// Long enough for the peers to request a tick, and to depose a leader that does not write it.
 const DEPOSED_WITHIN: Duration = Duration::from_secs(30);
 
-pub(super) async fn after_a_landing(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn after_a_landing(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     land_and_finish(world, &parties, &load, "first").await?;
     let term = highest_term(world);
@@ -48,8 +48,7 @@ pub(super) async fn after_a_landing(world: &mut World, options: &Options) -> Res
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
     land_and_finish(world, &parties, &load, "late").await?;
     miss_a_deadline(world, &parties).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 async fn land_and_finish(

@@ -13,14 +13,13 @@ use redlatch_types::{Digest, NodeId};
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::history::StatusSeen;
-use crate::liveness::settle;
 use crate::organism::agent_name;
 use crate::planted::Plant;
-use crate::workload::{Counts, Plan, Workload, sign_and_deliver_red};
+use crate::workload::{Plan, Workload, sign_and_deliver_red};
 use crate::world::{Failure, World};
 
 /// The leader is killed again and again.
-pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let mut rng = world.seed.rng("scenario");
     let mut leader = first_leader(world).await?;
@@ -32,13 +31,12 @@ pub(super) async fn killed(world: &mut World, options: &Options) -> Result<Count
         world.start(leader);
         leader = next;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// The leader is killed again and again, on a slow network. The two remaining nodes campaign at the same time, and
 /// their vote requests cross.
-pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan { pause_ms: 1_500, ..Plan::default() });
     let mut leader = first_leader(world).await?;
     for _ in 0..options.steps.unwrap_or(12) {
@@ -51,12 +49,11 @@ pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<
         world.start(leader);
         leader = next;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// One node is alone for a minute and then reconnects.
-pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn partition_heal(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan { pause_ms: 1_500, ..Plan::default() });
     let leader = first_leader(world).await?;
     let alone = world.next_node(leader);
@@ -69,13 +66,12 @@ pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure>
     let span = Duration::from_secs(10);
     let serves_again = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
     world.until("the whole cluster serves again", span, serves_again).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A client asks a leader that is cut off whether anything is latched, while the next leader latches a RED.
 /// The deposed leader must not answer *free* any more. Before that, a client repeats a command.
-pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan { reds: 0, ..Plan::default() });
     let old_leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
@@ -100,8 +96,7 @@ pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Resu
     }
     world.run(Duration::from_secs(8)).await?;
     expect(unanswered.load(Ordering::Relaxed) > 0, || "no client asked the deposed leader".into())?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Waits until a client has repeated a freeze that the journal had accepted. Without this step only a rare
@@ -149,7 +144,7 @@ fn record_status_without_read_point(world: &World, node: u64) {
 
 /// One clock is wrong by an hour, then by two minutes in the other direction. State time follows the other
 /// clocks.
-pub(super) async fn clock_step(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn clock_step(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     let leader = first_leader(world).await?;
     let mut rng = world.seed.rng("scenario");
@@ -169,8 +164,7 @@ pub(super) async fn clock_step(world: &mut World) -> Result<Counts, Failure> {
         let served = load.counts().of("frozen") > before;
         expect(served, || format!("no freeze was accepted while a clock was {ahead_ms} ms ahead"))?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Checks that state time is not ahead of the true time. It may be 5 s behind, because only commands of

@@ -9,17 +9,15 @@ use redlatch_types::limits::COMMAND_BYTES_MAX;
 use redlatch_types::records::RedScope;
 
 use super::disks::many_entries;
-use super::organism::{
-    FREE_AGENT, START_TIMEOUT, final_counts, has_fact, land, raise, wait_for_complete_stops, wait_until_ready,
-};
+use super::organism::{FREE_AGENT, START_TIMEOUT, has_fact, land, raise, wait_for_complete_stops, wait_until_ready};
 use super::{expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
 use crate::history::Fact;
-use crate::liveness::{SETTLE_TIMEOUT, settle};
+use crate::liveness::SETTLE_TIMEOUT;
 use crate::organism::{ACTUATOR, SENTINEL, VERIFIERS};
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// More latches than the actuator reads in one batch.
@@ -27,7 +25,7 @@ const WAITING_REDS: usize = 70;
 
 /// A follower restarts behind a narrow link, and must catch up on a snapshot and large entries. Then the other follower
 /// is killed, so that the leader can commit only over the narrow link.
-pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn narrow(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let leader = first_leader(world).await?;
     let slow = world.next_node(leader);
@@ -50,8 +48,7 @@ pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
     world.apply_fault(Fault::Kill(world.next_node(slow)));
     commit_large_entry(world).await?;
     expect_new_terms_at_most(world, term, 0)?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Commits nearly 1 MiB of commands that the journal refuses.
@@ -67,7 +64,7 @@ async fn commit_large_entry(world: &mut World) -> Result<(), Failure> {
 /// time a landing must commit after at most one election.
 ///
 /// At the end no node reaches the sentinel. Another leader would not help then, so there must be no election.
-pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Workload, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     first_leader(world).await?;
@@ -90,13 +87,12 @@ pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Fa
     expect_new_terms_at_most(world, term, 0)?;
     parties.apply_fault(PartyFault::Heal);
     land(world, &parties, &load, FREE_AGENT, "last").await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Many REDs are raised while the actuator is down. It restarts behind slow links, so one pass over the leaves of their
 /// latches takes several seconds. It must still complete every stop.
-pub(super) async fn actuator_lags(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn actuator_lags(world: &mut World) -> Result<Workload, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     first_leader(world).await?;
@@ -112,13 +108,12 @@ pub(super) async fn actuator_lags(world: &mut World) -> Result<Counts, Failure> 
     world.until("the first stop is complete", 4 * SETTLE_TIMEOUT, has_ended).await?;
     world.apply_fault(Fault::SlowNetwork(2));
     wait_for_complete_stops(world, WAITING_REDS).await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// A follower that has the whole log is cut off for three seconds, first from all nodes and then only from the leader.
 /// Its return must cause no election.
-pub(super) async fn follower_returns(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn follower_returns(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let leader = first_leader(world).await?;
     let follower = world.next_node(leader);
@@ -131,6 +126,5 @@ pub(super) async fn follower_returns(world: &mut World) -> Result<Counts, Failur
         world.run(Duration::from_secs(5)).await?;
         expect_new_terms_at_most(world, term, 0)?;
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }

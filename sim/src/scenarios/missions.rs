@@ -11,9 +11,9 @@ use super::play::reach_final_goals;
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::history::Fact;
-use crate::liveness::{SETTLE_TIMEOUT, settle};
+use crate::liveness::SETTLE_TIMEOUT;
 use crate::mission_acts::BRANCHES;
-use crate::workload::{Counts, Plan, Workload};
+use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
 /// Number of missions that must end.
@@ -26,7 +26,7 @@ const MISSIONS_TIMEOUT: Duration = Duration::from_secs(180);
 const STOPPED_PERIOD: Duration = Duration::from_secs(5);
 
 /// A RED stops the first mission until people reset it. Then leaders fail until all missions are complete.
-pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let plan = Plan { pause_ms: 1_500, reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);
     load.start_ordered_reds(world);
@@ -54,12 +54,11 @@ pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result
     let what = "all missions are complete";
     let complete = |world: &World| (count_complete(world) == MISSIONS).then_some(());
     world.until(what, MISSIONS_TIMEOUT, complete).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// The leader is killed after each event of a mission, until the mission is complete.
-pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<Workload, Failure> {
     let plan = Plan { pause_ms: 1_500, reds: 0, ..Plan::default() };
     let load = Workload::start(world, plan);
     load.start_missions(world, 1);
@@ -76,8 +75,7 @@ pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<
         another_leader(world, leader).await?;
         world.start(leader);
     }
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Stops a mission whose remaining steps need no landing, and then kills the leader. The mission must not complete

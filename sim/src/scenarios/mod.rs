@@ -1,6 +1,7 @@
 //! All scenarios. A scenario is a function that starts processes in a simulated world, injects faults, and waits for
 //! the expected results. `--scenario NAME` selects it. The world checks the invariants all the time, and each scenario
-//! adds assertions of its own. A scenario that passes returns the `Counts` of what has happened.
+//! adds assertions of its own. It returns its workload, and the runner then checks that all work settles
+//! ([`crate::liveness`]). The organism has the latest feature level, except at the start of `rolling_upgrade`.
 //!
 //! The scenarios share some words. A *party* is a process beside the nodes: a verifier, the sentinel, the actuator or
 //! the git gate. `load` is the workload, which plays the clients. *People* are simulated operators and persons who
@@ -31,7 +32,7 @@
 //! | `rolled_back_verifier` | a verifier restarts with a disk image from before its latest boot |
 //! | `rolled_back_verifiers` | all four verifiers restart with such images, and only the journal remembers the boot |
 //! | `rolled_back_sentinel` | the sentinel restarts with a disk image from before a RED that others know |
-//! | `rolling_upgrade` | nodes get a new build one by one, then the feature level is raised |
+//! | `rolling_upgrade` | the processes get a new build one by one, then the feature level is raised |
 //! | `damaged_log` | a power loss damages a node's log, and the node rejoins as a learner |
 //! | `quarantine` | a flipped byte and an old disk lead to quarantine and a rejoin, while landings go on |
 //! | `roster_change_in_partition` | a leader that is cut off is asked to remove a node, while the others add one |
@@ -74,7 +75,6 @@
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
 //! `organism_faults` and `random` are scripts ([`crate::script`]): you can record, edit and replay them.
-//! Almost every scenario ends with [`crate::liveness::settle`], which ends all faults and waits until the nodes agree.
 
 mod admissions;
 mod all_workloads;
@@ -110,16 +110,12 @@ mod withholding_leaders;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL, QUEUE_LEVEL,
-    REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
-};
+use redlatch_types::limits::LATEST_LEVEL;
 
-use crate::liveness::settle;
 use crate::organism::{PERSON, PERSONS};
 use crate::planted::Plant;
 use crate::script::Script;
-use crate::workload::{Counts, Plan, Workload};
+use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
 /// The options of a run.
@@ -143,42 +139,18 @@ pub struct Scenario {
     pub name: &'static str,
     /// Number of nodes at the start.
     pub nodes: u64,
-    /// Runs the scenario.
-    pub run: for<'a> fn(&'a mut World, &'a Options) -> LocalBoxFuture<'a, Result<Counts, Failure>>,
+    /// Runs the scenario, and returns its workload.
+    pub run: for<'a> fn(&'a mut World, &'a Options) -> LocalBoxFuture<'a, Result<Workload, Failure>>,
 }
 
 /// The scenarios with several persons.
 const PERSONS_DISAGREE: &str = "persons_disagree";
 const OWNERS: &str = "owners";
 const ALL_WORKLOADS: &str = "all_workloads";
-/// The scenario with admissions.
-const NODE_IS_REPLACED: &str = "node_is_replaced";
-/// The scenario with named checks.
-const CHECKS: &str = "checks";
-/// The scenarios with landing requests.
-const QUEUE: &str = "queue";
-const QUEUE_FAULTS: &str = "queue_faults";
-const QUEUE_STACKS: &str = "queue_stacks";
-const QUEUE_APPROVALS: &str = "queue_approvals";
-/// The scenario with workers and a block.
-const RUNS: &str = "runs";
-/// The scenario with an evidence rule.
-const EVIDENCE: &str = "evidence";
-/// The scenarios with effectors.
-const CALLS: &str = "calls";
-const REPEATED_CALLS: &str = "repeated_calls";
-/// The scenario that counts ticks.
-const IDLE: &str = "idle";
-/// The scenario with a forge.
-const LATE_PUSHES: &str = "late_pushes";
-/// The scenarios with missions.
-const MISSIONS: &str = "missions";
-const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
-/// The scenarios in which the root replaces parties.
-const VERIFIERS_LOST: &str = "verifiers_lost";
-const STOP_PATH_LOST: &str = "stop_path_lost";
-const SERVERS_LOST: &str = "servers_lost";
+/// The scenario with the class "one server".
 const ONE_SERVER: &str = "one_server";
+/// The scenario that may begin below the latest feature level.
+const ROLLING_UPGRADE: &str = "rolling_upgrade";
 
 impl Scenario {
     /// The persons who can decide. Most scenarios only need an approval, and do not test how several persons reach it,
@@ -195,24 +167,9 @@ impl Scenario {
         self.name == ONE_SERVER
     }
 
-    /// The feature level at which the organism starts. Most scenarios start below [`PROOF_LEVEL`], because their
-    /// worlds send no test pulses, and below that level no command waits for a pulse.
-    pub fn feature_level(&self) -> u64 {
-        match self.name {
-            PERSONS_DISAGREE => APPROVAL_LEVEL,
-            MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
-            NODE_IS_REPLACED => ADMISSION_LEVEL,
-
-            RUNS => USAGE_LEVEL,
-            EVIDENCE => EVIDENCE_LEVEL,
-            LATE_PUSHES => FORGE_LEVEL,
-            CALLS => CALL_LEVEL,
-            CHECKS | ALL_WORKLOADS | IDLE => SCOPE_LEVEL,
-            QUEUE | QUEUE_FAULTS => QUEUE_LEVEL,
-            QUEUE_STACKS | QUEUE_APPROVALS | OWNERS | ONE_SERVER | REPEATED_CALLS => TEAM_LEVEL,
-            VERIFIERS_LOST | STOP_PATH_LOST | SERVERS_LOST => REPLACEMENT_LEVEL,
-            _ => PROOF_LEVEL - 1,
-        }
+    /// The feature level of the genesis.
+    pub fn first_level(&self) -> u64 {
+        if self.name == ROLLING_UPGRADE { upgrades::OLD_LEVEL } else { LATEST_LEVEL }
     }
 }
 
@@ -253,7 +210,7 @@ pub const ALL: [Scenario; 64] = [
         run: |world, _| Box::pin(parties::verifiers_rolled_back(world)),
     },
     Scenario { name: "rolled_back_sentinel", nodes: 3, run: |world, _| Box::pin(parties::sentinel_rolled_back(world)) },
-    Scenario { name: "rolling_upgrade", nodes: 3, run: |world, _| Box::pin(upgrades::rolling(world)) },
+    Scenario { name: ROLLING_UPGRADE, nodes: 3, run: |world, _| Box::pin(upgrades::rolling(world)) },
     Scenario { name: "damaged_log", nodes: 3, run: |world, _| Box::pin(rosters::damaged_log(world)) },
     Scenario { name: "quarantine", nodes: 3, run: |world, _| Box::pin(quarantine::flipped_byte_and_old_disk(world)) },
     Scenario {
@@ -262,7 +219,7 @@ pub const ALL: [Scenario; 64] = [
         run: |world, _| Box::pin(rosters::change_in_partition(world)),
     },
     Scenario { name: "leader_is_replaced", nodes: 5, run: |world, _| Box::pin(rosters::leader_is_replaced(world)) },
-    Scenario { name: NODE_IS_REPLACED, nodes: 3, run: |world, _| Box::pin(admissions::node_is_replaced(world)) },
+    Scenario { name: "node_is_replaced", nodes: 3, run: |world, _| Box::pin(admissions::node_is_replaced(world)) },
     Scenario { name: "roster_random", nodes: 5, run: |world, it| Box::pin(rosters::random_faults(world, it)) },
     Scenario {
         name: "leader_keeps_a_red",
@@ -284,7 +241,7 @@ pub const ALL: [Scenario; 64] = [
         nodes: 3,
         run: |world, _| Box::pin(withholding_leaders::holds_time_back(world)),
     },
-    Scenario { name: IDLE, nodes: 3, run: |world, it| Box::pin(idle::after_a_landing(world, it)) },
+    Scenario { name: "idle", nodes: 3, run: |world, it| Box::pin(idle::after_a_landing(world, it)) },
     Scenario { name: "no_election_storm", nodes: 5, run: |world, _| Box::pin(withholding_leaders::no_storm(world)) },
     Scenario { name: "leader_forges_snapshots", nodes: 3, run: |world, _| Box::pin(forgers::forge_snapshots(world)) },
     Scenario {
@@ -308,30 +265,30 @@ pub const ALL: [Scenario; 64] = [
         run: |world, _| Box::pin(hostile_coordinator::run_hostile_coordinator(world)),
     },
     Scenario { name: "gate_under_stops", nodes: 3, run: |world, _| Box::pin(gates::under_stops(world)) },
-    Scenario { name: LATE_PUSHES, nodes: 3, run: |world, _| Box::pin(relays::late_pushes(world)) },
-    Scenario { name: CALLS, nodes: 3, run: |world, _| Box::pin(calls::calls(world)) },
-    Scenario { name: REPEATED_CALLS, nodes: 3, run: |world, _| Box::pin(calls::repeated(world)) },
+    Scenario { name: "late_pushes", nodes: 3, run: |world, _| Box::pin(relays::late_pushes(world)) },
+    Scenario { name: "calls", nodes: 3, run: |world, _| Box::pin(calls::calls(world)) },
+    Scenario { name: "repeated_calls", nodes: 3, run: |world, _| Box::pin(calls::repeated(world)) },
     Scenario { name: PERSONS_DISAGREE, nodes: 3, run: |world, _| Box::pin(persons::disagree(world)) },
     Scenario { name: OWNERS, nodes: 3, run: |world, _| Box::pin(persons::with_owners(world)) },
-    Scenario { name: MISSIONS, nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },
+    Scenario { name: "missions", nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },
     Scenario {
-        name: MISSION_ACROSS_LEADERS,
+        name: "mission_across_leaders",
         nodes: 3,
         run: |world, _| Box::pin(missions::leader_killed_after_each_event(world)),
     },
-    Scenario { name: CHECKS, nodes: 3, run: |world, _| Box::pin(checks::checks(world)) },
-    Scenario { name: QUEUE, nodes: 3, run: |world, _| Box::pin(queue::in_order(world)) },
-    Scenario { name: QUEUE_FAULTS, nodes: 3, run: |world, _| Box::pin(queue::under_faults(world)) },
-    Scenario { name: QUEUE_STACKS, nodes: 3, run: |world, _| Box::pin(queue::in_stacks(world)) },
-    Scenario { name: QUEUE_APPROVALS, nodes: 3, run: |world, _| Box::pin(queue::across_epochs(world)) },
-    Scenario { name: RUNS, nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
-    Scenario { name: EVIDENCE, nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
+    Scenario { name: "checks", nodes: 3, run: |world, _| Box::pin(checks::checks(world)) },
+    Scenario { name: "queue", nodes: 3, run: |world, _| Box::pin(queue::in_order(world)) },
+    Scenario { name: "queue_faults", nodes: 3, run: |world, _| Box::pin(queue::under_faults(world)) },
+    Scenario { name: "queue_stacks", nodes: 3, run: |world, _| Box::pin(queue::in_stacks(world)) },
+    Scenario { name: "queue_approvals", nodes: 3, run: |world, _| Box::pin(queue::across_epochs(world)) },
+    Scenario { name: "runs", nodes: 3, run: |world, _| Box::pin(runs::runs(world)) },
+    Scenario { name: "evidence", nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },
     Scenario { name: "brain", nodes: 3, run: |world, _| Box::pin(brain::brain(world)) },
     Scenario { name: "nodes_lost", nodes: 3, run: |world, _| Box::pin(recovery::nodes_lost(world)) },
-    Scenario { name: VERIFIERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::verifiers_lost(world)) },
-    Scenario { name: STOP_PATH_LOST, nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },
-    Scenario { name: SERVERS_LOST, nodes: 3, run: |world, _| Box::pin(replacement::servers_lost(world)) },
+    Scenario { name: "verifiers_lost", nodes: 3, run: |world, _| Box::pin(replacement::verifiers_lost(world)) },
+    Scenario { name: "stop_path_lost", nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },
+    Scenario { name: "servers_lost", nodes: 3, run: |world, _| Box::pin(replacement::servers_lost(world)) },
     Scenario { name: ONE_SERVER, nodes: 3, run: |world, _| Box::pin(replacement::one_server(world)) },
     Scenario { name: "random", nodes: 3, run: |world, it| Box::pin(random::random_faults(world, it)) },
 ];
@@ -342,11 +299,10 @@ pub fn find(name: &str) -> Option<&'static Scenario> {
 }
 
 /// Nothing goes wrong.
-async fn calm(world: &mut World) -> Result<Counts, Failure> {
+async fn calm(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan::default());
     first_leader(world).await?;
     world.run(Duration::from_secs(20)).await?;
-    settle(world, &load, &[]).await?;
     let counts = load.counts();
     let mut required_counters = vec!["frozen", "withdrawn", "latched", "receipts"];
     // A stop of everything may come before the first commit, and prevents every later one.
@@ -356,7 +312,7 @@ async fn calm(world: &mut World) -> Result<Counts, Failure> {
     for what in required_counters {
         expect(counts.of(what) > 0, || format!("nothing was {what} in a run without faults: {counts}"))?;
     }
-    Ok(counts)
+    Ok(load)
 }
 
 /// Waits until any node leads, and returns its number. Scenarios also use this to find the current leader.

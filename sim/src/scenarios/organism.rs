@@ -17,14 +17,13 @@ use super::gates::wait_until_landed;
 use super::{expect, first_leader};
 use crate::goals::Goal;
 use crate::history::{Fact, RaisedSeen, Step};
-use crate::liveness::settle;
 use crate::oracle::RedSent;
 use crate::organism::{ACTUATOR, OFFICER, SENTINEL, VERIFIERS, agent_name};
 use crate::parties::{Parties, sentinel_client};
 use crate::party_faults::{Party, all_parties};
 use crate::process::Stage;
 use crate::trace::Who;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// How long all parties may take to start and to activate the quorum's key.
@@ -49,7 +48,7 @@ type FactTest = fn(&Fact) -> bool;
 pub(super) type RedAccepted = Box<dyn Fn() -> Option<()>>;
 
 /// Runs the scenario: decisions with four and with three verifiers, a stop, and a stop while the actuator is down.
-pub(super) async fn decide_and_stop(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn decide_and_stop(world: &mut World) -> Result<Workload, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     first_leader(world).await?;
@@ -64,8 +63,7 @@ pub(super) async fn decide_and_stop(world: &mut World) -> Result<Counts, Failure
     wait_for_complete_stops(world, 1).await?;
     stop_while_actuator_is_down(world, &parties, 2).await?;
     check_agent_stays_stopped(world, &parties, &load).await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// All verifiers advise on a change that waits for a person, and none of them votes on it.
@@ -99,14 +97,6 @@ async fn decide_with_three_verifiers(world: &mut World, parties: &Parties, load:
     expect(voted, || format!("{first} restarted and does not vote"))?;
     parties.start(next);
     wait_until_ready(world, parties, &[next], STEP_TIMEOUT).await
-}
-
-/// Returns the counts of the run, or a failure if a party has exited by itself.
-pub(super) fn final_counts(parties: &Parties, load: &Workload) -> Result<Counts, Failure> {
-    match parties.ended() {
-        Some(ended) => Err(Failure::Unexpected(ended)),
-        None => Ok(load.counts()),
-    }
 }
 
 /// The name of an agent, as records contain it.

@@ -6,26 +6,23 @@
 
 use std::time::Duration;
 
-use redlatch_base::Role;
-use redlatch_link::nodes::Retry;
 use redlatch_types::records::RedScope;
-use redlatch_types::{Canonical, IntentDigest, VerifierId};
+use redlatch_types::{IntentDigest, VerifierId};
 
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
 use super::organism::{
-    FREE_AGENT, QUIET_PERIOD, START_TIMEOUT, STEP_TIMEOUT, count_decisions, final_counts, freeze, has_fact,
-    is_committed, land, raise, subject, wait_for_complete_stops, wait_until_ready,
+    FREE_AGENT, QUIET_PERIOD, START_TIMEOUT, STEP_TIMEOUT, count_decisions, freeze, has_fact, is_committed, land,
+    raise, subject, wait_for_complete_stops, wait_until_ready,
 };
 use super::play::{play, reach_final_goals};
 use super::{Options, expect, first_leader};
 use crate::faults::Fault;
 use crate::history::Fact;
-use crate::liveness::settle;
-use crate::organism::{AGENTS, OFFICER, SENTINEL, VERIFIERS};
+use crate::organism::{AGENTS, SENTINEL, VERIFIERS};
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::process::Stage;
-use crate::workload::{Counts, Plan, Workload};
+use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
 /// How long everything that has begun may take after the faults have ended.
@@ -41,13 +38,13 @@ pub(super) async fn begin(world: &mut World) -> Result<(Parties, Workload), Fail
 }
 
 /// Plays the script with faults of parties and nodes, while agents propose changes and stops are ordered.
-pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     let plan = Plan { pause_ms: 2_500, ..Plan::default() };
     load.agents(world, plan);
     let stop_orders = play(world, &load, "organism_faults", options).await?;
     load.stop();
-    world.repair_without(&[]);
+    world.repair();
     parties.repair();
     world.mark_faults_ended();
     wait_until_ready(world, &parties, &all_parties(), RECOVERY_TIMEOUT).await?;
@@ -60,8 +57,7 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     wait_until_landed(world, free_agent_landing).await?;
     wait_until_landed(world, landing_after_reset).await?;
     wait_until_gate_is_idle(world).await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Returns `Some` if every raised RED is latched, and every latched stop is complete and acknowledged.
@@ -79,7 +75,7 @@ fn all_stops_complete(stage: &Stage) -> Option<()> {
 /// release their shares of the quorum's signature. The leader, whose coordinator asked them, is killed as well.
 /// The votes stay valid. The verifiers generate new nonces for their shares, and the next coordinator completes the
 /// ballot.
-pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("who is broken off");
     for purpose in ["first broken", "second broken", "third broken", "fourth broken"] {
@@ -103,8 +99,7 @@ pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Counts, Fail
         let is_landed = |world: &World| is_committed(&world.stage, intent).then_some(());
         world.until(&what, RECOVERY_TIMEOUT, is_landed).await?;
     }
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Verifiers that have opened their vote on an intent and released no share of the quorum's signature.
@@ -122,7 +117,7 @@ fn verifiers_with_open_vote(stage: &Stage, intent: IntentDigest) -> Vec<Party> {
 
 /// A verifier restarts with a disk image from before its latest boot. The other verifiers remember that boot.
 /// The verifier must say so and never vote again, and the other three decide.
-pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("who goes back");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
@@ -144,15 +139,16 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Counts, Fa
     expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
         format!("{victim} voted with an old disk image")
     })?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    // Switch the verifier off, because an exited party fails the run.
+    parties.kill(victim);
+    Ok(load)
 }
 
 /// One verifier boots a second time. Then all four verifiers restart with disk images from before that boot, so only
 /// the journal remembers the boot. The verifier must still notice the rollback, and refuse to run.
-pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
-    wait_until_boots_are_counted(world, &load).await?;
+    wait_for_leaves(world, "boot_counted", VERIFIERS.len()).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
     let mut rng = world.seed.rng("who is forgotten");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
@@ -174,22 +170,9 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Counts, F
     expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
         format!("{victim} voted with an old disk image")
     })?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
-}
-
-/// Raises the organism to the feature level at which boots are counted, and waits until the journal has
-/// counted the boot of every verifier.
-async fn wait_until_boots_are_counted(world: &mut World, load: &Workload) -> Result<(), Failure> {
-    let nodes = load.nodes(Role::Operator, OFFICER, None);
-    let raise = world.stage.organism.raise_level().to_canonical();
-    world.spawn(async move {
-        let raised = nodes.submit(&raise, &Retry::SameAnswer, STEP_TIMEOUT, Duration::ZERO);
-        // The result is read from the journal.
-        let _ = raised.await;
-    });
-    wait_for_leaves(world, "boot_counted", VERIFIERS.len()).await?;
-    wait_for_leaves(world, "stop_path_proven", 1).await
+    // Switch the verifier off, because an exited party fails the run.
+    parties.kill(victim);
+    Ok(load)
 }
 
 /// Waits until the journal has at least `times` leaves of the kind that `word` names.
@@ -231,7 +214,7 @@ pub(super) async fn everything_is_stopped(world: &mut World) -> Result<(), Failu
 
 /// The sentinel restarts with a disk image from before a RED that the journal and the actuator know. It
 /// learns of the RED from them. Then it must stop everything, and sign no further GREEN.
-pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
     let earlier_syncs = parties.syncs(SENTINEL);
@@ -247,6 +230,5 @@ pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Counts, Fa
     world.run(QUIET_PERIOD).await?;
     let decided = count_decisions(&world.stage) > before || is_committed(&world.stage, frozen);
     expect(!decided, || "an intent was decided although the sentinel has an old disk image".to_owned())?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// How often a leader is killed or cut off.
@@ -19,7 +18,7 @@ const ENDINGS_TIMEOUT: Duration = Duration::from_secs(120);
 const ENDINGS: usize = 3;
 
 /// Two of three persons must approve each change. Their random answers approve some changes and decline others.
-pub(super) async fn disagree(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn disagree(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     load.start_persons(world);
     answer_under_faults(world, load).await
@@ -27,17 +26,17 @@ pub(super) async fn disagree(world: &mut World) -> Result<Counts, Failure> {
 
 /// Every second call has an owner, who must approve it. Another person's approval is enough only for the calls without
 /// an owner.
-pub(super) async fn with_owners(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn with_owners(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     load.start_owners(world);
-    let counts = answer_under_faults(world, load).await?;
+    let load = answer_under_faults(world, load).await?;
     let history = world.stage.history();
     let has_owned = history.journal.persons.endings.values().any(|it| it.is_approved && !it.owners.is_empty());
     expect(has_owned, || "no owned call was approved".to_owned())?;
-    Ok(counts)
+    Ok(load)
 }
 
-async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Counts, Failure> {
+async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Workload, Failure> {
     first_leader(world).await?;
     wait_for_endings(world, 1).await?;
     let mut rng = world.seed.rng("scenario");
@@ -56,8 +55,7 @@ async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Counts
         world.run(ROUND_TIME).await?;
     }
     wait_for_endings(world, ENDINGS).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Waits until persons have approved this many changes and declined as many.

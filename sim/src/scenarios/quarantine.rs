@@ -11,17 +11,16 @@ use redlatch_types::NodeId;
 use redlatch_types::records::{RedScope, Seat};
 
 use super::organism::{
-    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, final_counts, land, raise, run_outside, subject, wait_for_complete_stops,
+    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, land, raise, run_outside, subject, wait_for_complete_stops,
     wait_until_ready,
 };
 use super::rosters::promote;
 use super::{expect, first_leader};
 use crate::faults::Fault;
-use crate::liveness::settle;
 use crate::organism::{OFFICER, node_name};
 use crate::parties::Parties;
 use crate::party_faults::all_parties;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// Long enough for an election, and for the verifiers to learn a new roster.
@@ -29,7 +28,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 /// Node 1 gets a disk with a flipped byte, and later node 2 gets an old image of its disk. Both rejoin. Then node 3 is
 /// wiped, so the last landing and the stop need the votes of both rejoined nodes.
-pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Workload, Failure> {
     let parties = Parties::start_all(world);
     let load = Workload::idle(world);
     first_leader(world).await?;
@@ -60,8 +59,8 @@ pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Count
     raise(world, RedScope::Subject(subject(FREE_AGENT + 1)), "red").await?;
     wait_for_complete_stops(world, 1).await?;
     expect_quarantine(world, &load, 3, "rolled_back").await?;
-    settle(world, &load, &[3]).await?;
-    final_counts(&parties, &load)
+    world.retire(3);
+    Ok(load)
 }
 
 /// A copy of a node's disk, in which one byte of one leaf is flipped.

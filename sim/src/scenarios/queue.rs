@@ -12,17 +12,16 @@ use redlatch_types::records::RequestEnd::{self, CheckFailed, Conflict, Landed, N
 use redlatch_types::{Bytes, Digest};
 
 use super::checks::{STEP_TIMEOUT, start_runner, start_with_check};
-use super::organism::{FREE_AGENT, final_counts, raise, run_outside, subject, wait_for_complete_stops};
+use super::organism::{FREE_AGENT, raise, run_outside, subject, wait_for_complete_stops};
 use super::{expect, first_leader};
 use crate::builds::Change::{self, AddsFile, Broken, EditsFile, Separate};
 use crate::builds::stacked;
 use crate::faults::Fault;
 use crate::goals::Goal;
-use crate::liveness::settle;
 use crate::organism::{GATE, REPOSITORY, SENTINEL, parse_name};
 use crate::parties::Parties;
 use crate::party_faults::PartyFault;
-use crate::workload::{Counts, RUN_TIME, Workload};
+use crate::workload::{RUN_TIME, Workload};
 use crate::world::{Failure, World};
 
 /// The agent that a RED stops.
@@ -56,7 +55,7 @@ struct Queue<'a> {
 
 /// Checks that each kind of change ends as expected: it fails its check, conflicts, lands, or is stopped. Also checks
 /// when a change needs a second approval.
-pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn in_order(world: &mut World) -> Result<Workload, Failure> {
     let mut queue = Queue::start(world).await?;
     let ids = queue.request([(1, Broken), (2, AddsFile), (3, AddsFile), (4, Separate)]).await?;
     queue.expect_ends(&ids[..1], &[CheckFailed]).await?;
@@ -86,12 +85,12 @@ pub(super) async fn in_order(world: &mut World) -> Result<Counts, Failure> {
     queue.start_gate();
     queue.expect_ends(&[reviewed], &[Landed]).await?;
     queue.expect_approvals(6).await?;
-    queue.finish().await
+    Ok(queue.load)
 }
 
 /// Interrupts a pair of requests with each kind of outage, and a last pair with a RED. The seed chooses the step at
 /// which each interruption comes.
-pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn under_faults(world: &mut World) -> Result<Workload, Failure> {
     use Outage::{IsolateGate, IsolateLeader, KillGate, KillLeader, KillRunners};
     let mut rng = world.seed.rng("scenario");
     let mut queue = Queue::start(world).await?;
@@ -106,12 +105,12 @@ pub(super) async fn under_faults(world: &mut World) -> Result<Counts, Failure> {
     raise(queue.world, rng.one_of(&scopes).expect("there are scopes"), "red").await?;
     queue.expect_ends(&ids, &[Stopped, Landed, NotMoved]).await?;
     wait_for_complete_stops(queue.world, 1).await?;
-    queue.finish().await
+    Ok(queue.load)
 }
 
 /// The person removes the parent of a stack, which also ends the child. Another agent then requests a copy of the
 /// removed change, and that needs the person's approval. At the end a second stack lands despite an outage.
-pub(super) async fn in_stacks(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn in_stacks(world: &mut World) -> Result<Workload, Failure> {
     let mut rng = world.seed.rng("scenario");
     let mut queue = Queue::start(world).await?;
     // Without runners no check passes, so the stack cannot land before its removal.
@@ -132,11 +131,11 @@ pub(super) async fn in_stacks(world: &mut World) -> Result<Counts, Failure> {
     queue.interrupt(rng.one_of(&outages).expect("there are outages")).await?;
     queue.expect_ends(&ids, &[Landed]).await?;
     queue.expect_approvals(1).await?;
-    queue.finish().await
+    Ok(queue.load)
 }
 
 /// An approval survives a dead gate and the enrolment of an agent, but not the revocation of a grant.
-pub(super) async fn across_epochs(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn across_epochs(world: &mut World) -> Result<Workload, Failure> {
     let mut queue = Queue::start(world).await?;
     let kept = queue.request_commit(REVIEWED_AGENT, stacked(1, 0, 0)).await?;
     queue.kill_gate_at_review(kept).await?;
@@ -156,7 +155,7 @@ pub(super) async fn across_epochs(world: &mut World) -> Result<Counts, Failure> 
     queue.start_gate();
     queue.expect_ends(&[voided], &[Landed]).await?;
     queue.expect_approvals(3).await?;
-    queue.finish().await
+    Ok(queue.load)
 }
 
 impl<'a> Queue<'a> {
@@ -201,7 +200,7 @@ impl<'a> Queue<'a> {
             Outage::IsolateLeader => self.world.apply_fault(Fault::Isolate(leader)),
         }
         self.world.run(OUTAGE_TIME).await?;
-        self.world.repair_without(&[]);
+        self.world.repair();
         self.parties.apply_fault(PartyFault::Heal);
         if outage == Outage::KillGate {
             self.start_gate();
@@ -276,10 +275,5 @@ impl<'a> Queue<'a> {
     async fn expect_approvals(&mut self, number: u64) -> Result<(), Failure> {
         let are_given = |_: &World| (self.load.counts().of("reviews approved") == number).then_some(());
         self.world.until(&format!("exactly {number} reviews are approved"), STEP_TIMEOUT, are_given).await
-    }
-
-    async fn finish(self) -> Result<Counts, Failure> {
-        settle(self.world, &self.load, &[]).await?;
-        final_counts(&self.parties, &self.load)
     }
 }

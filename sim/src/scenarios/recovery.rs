@@ -28,8 +28,7 @@ use redlatch_types::{Digest, Envelope};
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
 use super::organism::{
-    FREE_AGENT, QUIET_PERIOD, STEP_TIMEOUT, final_counts, freeze, land, raise, run_outside, subject,
-    wait_for_complete_stops,
+    FREE_AGENT, QUIET_PERIOD, STEP_TIMEOUT, freeze, land, raise, run_outside, subject, wait_for_complete_stops,
 };
 use super::parties::begin;
 use super::play::reach_final_goals;
@@ -38,14 +37,14 @@ use crate::faults::Fault;
 use crate::forged_data::fork::Fork;
 use crate::goals::Goal;
 use crate::history::{Fact, History};
-use crate::liveness::{all_leaves, settle};
+use crate::liveness::all_leaves;
 use crate::organism::agent_name;
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::process::Raft;
 use crate::recovery::{Draft, Findings, state_after};
 use crate::replacement::Server;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// A number that the lost journal has never reached.
@@ -84,7 +83,7 @@ struct Remains {
 }
 
 /// Runs the scenario. The nodes are lost and restored, and people reset the stops so that agents can land again.
-pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn nodes_lost(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     raise_term(world).await?;
     let landing = freeze(world, &load, FREE_AGENT, "kept", STEP_TIMEOUT).await?;
@@ -115,8 +114,7 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     wait_until_landed(world, landing).await?;
     start_with_old_store(world, remains.last_node, old_store).await?;
     wait_until_gate_is_idle(world).await?;
-    settle(world, &load, &[]).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Loses the nodes, and restores them with an act that also puts these new servers into the roster.

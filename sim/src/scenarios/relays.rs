@@ -9,12 +9,12 @@ use redlatch_types::records::{ActionPayload, OutcomeKind, ProposalV1, RedScope, 
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::gates::{undo_landing, wait_until_gate_is_idle, wait_until_landed};
-use super::organism::{FREE_AGENT, STEP_TIMEOUT, final_counts, raise, run_outside, subject, wait_for_complete_stops};
+use super::organism::{FREE_AGENT, STEP_TIMEOUT, raise, run_outside, subject, wait_for_complete_stops};
 use super::parties::begin;
 use crate::forge::SimForge;
 
 use crate::organism::GATE;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// The agent that a RED stops while its push is underway.
@@ -26,7 +26,7 @@ const DELAYED_LANDINGS: u8 = 4;
 /// A delay of a push that is longer than a stop takes to complete.
 const VERY_LATE: Duration = Duration::from_secs(25);
 
-pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> {
     let forge = SimForge::new(&world.stage, false);
     // The first access creates the forge's state. The gate's party then starts relays.
     forge.with(|it| it.delays.clear());
@@ -64,7 +64,7 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
     wait_until_reported(world, undone, OutcomeKind::Done).await?;
     undo_landing(world, undone, 2).await?;
     wait_until_gate_is_idle(world).await?;
-    final_counts(&parties, &load)
+    Ok(load)
 }
 
 /// Has an agent propose to move `main` from commit number `old` to commit number `new`. Number 0 means that the branch

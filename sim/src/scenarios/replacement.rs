@@ -19,8 +19,8 @@ use redlatch_types::records::{Allowance, RedScope, RootActV1};
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
 use super::organism::{
-    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, final_counts, freeze, has_fact, is_committed, land, raise, run_outside,
-    subject, wait_for_complete_stops,
+    FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, freeze, has_fact, is_committed, land, raise, run_outside, subject,
+    wait_for_complete_stops,
 };
 use super::parties::begin;
 use super::recovery::{Backup, quorum_has_key, recover_with};
@@ -28,13 +28,12 @@ use crate::faults::Fault;
 use crate::forged_data::fork::Fork;
 use crate::history::Fact;
 use crate::journal::Stop;
-use crate::liveness::settle;
 use crate::organism::{ACTUATOR, SENTINEL, VERIFIERS};
 use crate::parties::{Installation, Parties};
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::replacement::Server;
 use crate::trace::Who;
-use crate::workload::{Counts, Workload};
+use crate::workload::Workload;
 use crate::world::{Failure, World};
 
 /// Pause before a party that has exited is started again.
@@ -45,7 +44,7 @@ const DECISION_TIME: Duration = Duration::from_secs(5);
 const STOPPED_AGENTS: [u64; 2] = [2, 3];
 
 /// Two verifiers are lost while the journal keeps running. A third verifier, the `sleeper`, is down during the act.
-pub(super) async fn verifiers_lost(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn verifiers_lost(world: &mut World) -> Result<Workload, Failure> {
     let mut story = Story::begin(world).await?;
     let [first, second, sleeper, _] = story.verifiers();
     story.parties.kill(sleeper);
@@ -79,7 +78,7 @@ pub(super) async fn verifiers_lost(world: &mut World) -> Result<Counts, Failure>
 }
 
 /// The sentinel is lost with a RED that no node has. Then the actuator is lost in the middle of a stop.
-pub(super) async fn stop_path_lost(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn stop_path_lost(world: &mut World) -> Result<Workload, Failure> {
     let mut story = Story::begin(world).await?;
     let [first, second] = STOPPED_AGENTS.map(|it| RedScope::Subject(subject(it)));
     story.raise_at_actuator_only(first).await?;
@@ -113,7 +112,7 @@ pub(super) async fn stop_path_lost(world: &mut World) -> Result<Counts, Failure>
 
 /// The journal and two verifiers are lost together. With an odd seed, the sentinel and the latch of its RED are lost
 /// too. With an even seed, the actuator is lost too.
-pub(super) async fn servers_lost(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn servers_lost(world: &mut World) -> Result<Workload, Failure> {
     let mut story = Story::begin(world).await?;
     let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let backup = Backup::of(&raft)?;
@@ -130,7 +129,7 @@ pub(super) async fn servers_lost(world: &mut World) -> Result<Counts, Failure> {
 }
 
 /// The only server burns, so no party remembers anything. Only the nodes get their keys back, as in `server restore`.
-pub(super) async fn one_server(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn one_server(world: &mut World) -> Result<Workload, Failure> {
     let mut story = Story::begin(world).await?;
     let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let backup = Backup::of(&raft)?;
@@ -150,7 +149,7 @@ pub(super) async fn one_server(world: &mut World) -> Result<Counts, Failure> {
     story.wait_until_ready().await?;
     let is_gated = story.finish("persons propose a higher mode", story.load.clone().stays_human_gated()).await?;
     expect(is_gated, || "agents can land alone, although the root forbids it".to_owned())?;
-    story.settle().await
+    Ok(story.load)
 }
 
 /// The state of one of these scenarios. Its methods are the steps that the scenarios share.
@@ -336,13 +335,8 @@ impl<'a> Story<'a> {
         self.land("last").await
     }
 
-    async fn end(mut self) -> Result<Counts, Failure> {
+    async fn end(mut self) -> Result<Workload, Failure> {
         self.land_after_old_servers().await?;
-        self.settle().await
-    }
-
-    async fn settle(self) -> Result<Counts, Failure> {
-        settle(self.world, &self.load, &[]).await?;
-        final_counts(&self.parties, &self.load)
+        Ok(self.load)
     }
 }

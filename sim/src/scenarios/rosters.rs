@@ -2,7 +2,6 @@
 //! disk, while other faults happen. A change first takes effect in the journal's roster. The leader then adjusts Raft's
 //! own list of voters and learners, the *membership*, to match the roster.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_raft::membership::Step;
@@ -13,9 +12,10 @@ use redlatch_types::records::{RosterPayload, Seat};
 use super::organism::run_outside;
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::{self, Fault};
-use crate::liveness::{SETTLE_TIMEOUT, settle};
+use crate::goals::members;
+use crate::liveness::SETTLE_TIMEOUT;
 use crate::seed::Rng;
-use crate::workload::{Counts, Plan, Workload};
+use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
 /// How long a change of the roster may take after the faults have ended.
@@ -25,7 +25,7 @@ const VOTERS: usize = 5;
 
 /// A leader that is cut off is asked to remove a node, while the others add a new node and continue. Then so
 /// many nodes fail that the cluster needs the new node.
-pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn change_in_partition(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     let old_leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
@@ -61,16 +61,16 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Counts, Fai
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
     world.until("the others and the newcomer serve", SETTLE_TIMEOUT, served).await?;
-    settle(world, &load, &[removed]).await?;
-    Ok(load.counts())
+    world.retire(removed);
+    Ok(load)
 }
 
 /// A node is promoted before it has ever run, and then the leader is removed. The new node starts under a
 /// roster that does not name this leader. Another node therefore has to lead.
-pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     first_leader(world).await?;
-    let newcomer = world.stage.organism.newcomer(world.nodes().end() + 1);
+    let newcomer = members::newcomer(&world.stage.organism, world.nodes().end() + 1);
     let id = newcomer.node_id;
     for (what, payload) in
         [("a node joins", RosterPayload::Join(newcomer)), ("the node is promoted", RosterPayload::Promote(id))]
@@ -97,8 +97,8 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Counts, Fail
     world.apply_fault(Fault::Heal);
     world.apply_fault(Fault::StartAll);
     wait_until_membership_is_roster(world).await?;
-    settle(world, &load, &[removed]).await?;
-    Ok(load.counts())
+    world.retire(removed);
+    Ok(load)
 }
 
 /// Waits until the Raft membership equals the roster.
@@ -112,7 +112,7 @@ async fn wait_until_membership_is_roster(world: &mut World) -> Result<(), Failur
 
 /// The power fails while a node writes, and one bit of the write has flipped. The node must refuse to open
 /// its log. It rejoins with an empty disk: first as a learner, then with a vote that the cluster needs.
-pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn damaged_log(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     let leader = first_leader(world).await?;
     let victim = world.next_node(leader);
@@ -147,12 +147,11 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Counts, Failure> {
     let before = load.counts().of("frozen");
     let served = |_: &World| (load.counts().of("frozen") > before + 3).then_some(());
     world.until("its vote counts again", SETTLE_TIMEOUT, served).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// Random faults, while the roster changes again and again.
-pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Counts, Failure> {
+pub(super) async fn random_faults(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     first_leader(world).await?;
     let mut rng = world.seed.rng("faults");
@@ -163,14 +162,13 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
         world.run(span).await?;
         changes.advance(world, &load, &mut rng);
     }
-    world.repair_without(&changes.removed());
+    world.repair();
     if let Some(change) = changes.pending.take() {
         wait_until_done(world, &change.is_done, "the last change of the roster").await?;
-        changes.carry_out(world, change.what);
+        carry_out(world, change.what);
     }
     wait_until_membership_is_roster(world).await?;
-    settle(world, &load, &changes.removed()).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 fn plan() -> Plan {
@@ -200,7 +198,7 @@ async fn wait_until_done(world: &mut World, is_done: &IsDone, what: &str) -> Res
 
 /// Adds a new node to the roster and starts it. Returns its number.
 async fn join(world: &mut World, load: &Workload) -> Result<u64, Failure> {
-    let record = world.stage.organism.newcomer(world.nodes().end() + 1);
+    let record = members::newcomer(&world.stage.organism, world.nodes().end() + 1);
     let is_done = change(world, load, RosterPayload::Join(record));
     wait_until_done(world, &is_done, "the newcomer is in the roster").await?;
     Ok(world.add())
@@ -225,19 +223,13 @@ struct RosterChanges {
     pending: Option<Change>,
     /// The node whose disk was replaced last, until the journal has recorded its return.
     replaced_node: Option<NodeId>,
-    /// Nodes that were removed from the roster.
-    removed: BTreeSet<u64>,
 }
 
 impl RosterChanges {
-    fn removed(&self) -> Vec<u64> {
-        self.removed.iter().copied().collect()
-    }
-
     /// Finishes the pending change once the roster contains it. If no change is pending, begins the next change.
     fn advance(&mut self, world: &mut World, load: &Workload, rng: &mut Rng) {
         match self.pending.take() {
-            Some(change) if (change.is_done)().is_some() => self.carry_out(world, change.what),
+            Some(change) if (change.is_done)().is_some() => carry_out(world, change.what),
             Some(change) => self.pending = Some(change),
             None => self.propose_next(world, load, rng),
         }
@@ -259,7 +251,7 @@ impl RosterChanges {
             Some(node) => RosterPayload::Promote(node.node_id),
             None if voters.len() < VOTERS => {
                 let next = world.nodes().end() + 1;
-                RosterPayload::Join(world.stage.organism.newcomer(next))
+                RosterPayload::Join(members::newcomer(&world.stage.organism, next))
             }
             None => {
                 let Some(node) = rng.one_of(&voters) else {
@@ -278,17 +270,15 @@ impl RosterChanges {
         let is_done = change(world, load, what.clone());
         self.pending = Some(Change { what, is_done });
     }
+}
 
-    /// Starts or retires a node after the roster has changed.
-    fn carry_out(&mut self, world: &mut World, what: RosterPayload) {
-        match what {
-            RosterPayload::Join(_) => {
-                world.add();
-            }
-            RosterPayload::Promote(_) | RosterPayload::Readmit(..) | RosterPayload::Builds(_) => {}
-            RosterPayload::Remove(node) => {
-                self.removed.insert(node.0);
-            }
+/// Starts or retires a node after the roster has changed.
+fn carry_out(world: &mut World, what: RosterPayload) {
+    match what {
+        RosterPayload::Join(_) => {
+            world.add();
         }
+        RosterPayload::Promote(_) | RosterPayload::Readmit(..) | RosterPayload::Builds(_) => {}
+        RosterPayload::Remove(node) => world.retire(node.0),
     }
 }

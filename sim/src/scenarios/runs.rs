@@ -17,11 +17,10 @@ use super::organism::subject;
 use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::goals::Goal;
-use crate::liveness::settle;
 use crate::seed::Rng;
 use crate::trace::Who;
+use crate::workload::Workload;
 use crate::workload::runs::{FALLBACK, MISSION, REVIEWER, WORKER};
-use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
 
 /// How long the work may take to reach its next milestone.
@@ -49,7 +48,7 @@ struct Story<'a> {
 }
 
 /// Runs the scenario. Each step must land exactly once, and the mission must never have to ask a founder for help.
-pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn runs(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::for_runs(world);
     first_leader(world).await?;
     let mut story = Story { rng: world.seed.rng("scenario"), world, load: load.clone(), processes: BTreeMap::new() };
@@ -64,8 +63,7 @@ pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
     story.crossover().await?;
     let is_complete = |world: &World| (count_complete(world) == 1).then_some(());
     world.until("the mission is complete", STEP_TIMEOUT, is_complete).await?;
-    settle(world, &load, &[]).await?;
-    check_outcome(world).map(|()| load.counts())
+    check_outcome(world).map(|()| load)
 }
 
 impl Story<'_> {

@@ -15,8 +15,7 @@ use super::organism::subject;
 use super::{another_leader, expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
 use crate::history::Fact;
-use crate::liveness::settle;
-use crate::workload::{Counts, Plan, Workload, reds};
+use crate::workload::{Plan, Workload, reds};
 use crate::world::{Failure, World};
 
 /// How long a RED may wait for its latch while the leader withholds it. The other nodes wait for four election
@@ -32,7 +31,7 @@ const TICKED_WITHIN: Duration = Duration::from_secs(30);
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// The leader latches no RED. Another leader is elected and latches it.
-pub(super) async fn keeps_a_red(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn keeps_a_red(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, without_reds());
     make_hostile_node_lead(world).await?;
     world.run(Duration::from_secs(3)).await?;
@@ -46,12 +45,11 @@ pub(super) async fn keeps_a_red(world: &mut World) -> Result<Counts, Failure> {
     world.run(Duration::from_secs(20)).await?;
     expect_new_terms_at_most(world, before, 3)?;
     drop(hostile);
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// A RED is signed while no node leads. The next leader latches it before anything else.
-pub(super) async fn red_between_leaders(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn red_between_leaders(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, without_reds());
     let leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
@@ -72,13 +70,12 @@ pub(super) async fn red_between_leaders(world: &mut World) -> Result<Counts, Fai
     };
     expect(took <= LATCHED_FIRST, || format!("the RED was latched only {took:?} after the new leader's first leaf"))?;
     world.start(leader);
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// The leader writes no tick although something is about to expire. Another leader is elected, and time
 /// continues.
-pub(super) async fn keeps_no_time(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn keeps_no_time(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, without_reds());
     make_hostile_node_lead(world).await?;
     // The other nodes need a tick only if something can expire. Retry until the bug is on while the state has a
@@ -103,13 +100,12 @@ pub(super) async fn keeps_no_time(world: &mut World) -> Result<Counts, Failure> 
     expect(leader != Some(HOSTILE), || "the hostile node still leads".into())?;
     expect_new_terms_at_most(world, before, 3)?;
     drop(hostile);
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// The leader reports that its own clock stands still, and adds only one other clock to a tick. State time
 /// then stands still, and a capability never expires. Another leader is elected, and time continues.
-pub(super) async fn holds_time_back(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn holds_time_back(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     // The agents make the leader write ticks.
     load.agents(world, without_reds());
@@ -133,13 +129,12 @@ pub(super) async fn holds_time_back(world: &mut World) -> Result<Counts, Failure
         state_time_is_honest(world)?;
     }
     drop(hostile);
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 /// For a minute no leader latches any of several REDs, over slow links. The nodes depose each leader, and
 /// give each one more time than the last.
-pub(super) async fn no_storm(world: &mut World) -> Result<Counts, Failure> {
+pub(super) async fn no_storm(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, without_reds());
     first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
@@ -154,8 +149,7 @@ pub(super) async fn no_storm(world: &mut World) -> Result<Counts, Failure> {
     drop(hostile);
     let latched = |_: &World| (load.reds_waiting() == 0).then_some(());
     world.until("the REDs are latched", Duration::from_secs(10), latched).await?;
-    settle(world, &load, &[]).await?;
-    Ok(load.counts())
+    Ok(load)
 }
 
 fn without_reds() -> Plan {

@@ -18,6 +18,7 @@ use super::checks::{CHECKED, check, check_receipt};
 use super::coordinator::build_claim;
 use super::evidence::manifest;
 use super::runs::{self, REVIEWER};
+use crate::builds::listed_contents;
 use crate::goals::members::{admission, client};
 use crate::goals::terms::{amend_constitution, find_grant};
 use crate::goals::{Goal, NextStep};
@@ -237,7 +238,7 @@ impl<'a> Careless<'a> {
             return Some(("authorize", organism.decide(state, digest, Basis::Votes, self.rng)?));
         }
         if state.approvals_of(digest).next().is_some() {
-            let decision = organism.decide_by_persons(state, digest, Vec::new(), self.rng)?;
+            let decision = organism.decide_by_persons(state, digest, self.rng)?;
             return Some(("authorize", decision));
         }
         let person = match intent.action {
@@ -295,6 +296,7 @@ impl<'a> Careless<'a> {
         let (now, kind) = (self.state.clock.state_time, payload.class());
         let mut proposal = ProposalV1 {
             audience: parse_name(resource.realm()),
+            contents_optional: listed_contents(&payload),
             payload,
             applicable_grant_id: grant.map(AutonomyGrantV1::id),
             asks_persons_optional: (is_landing && grant.is_none()).then_some(true),

@@ -17,12 +17,11 @@ use redlatch_runner::pull::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
-use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, LandPayload,
-    OldTestsV1, ProposalV1, TestFinding, Text,
+    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckTermsV1, CheckV1, CheckedV1, GateVerdict, GitRef,
+    LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
@@ -78,7 +77,7 @@ pub(super) fn check() -> CheckV1 {
         time_limit_seconds: 60,
         runners: vec![RUNNER.parse().expect("a name")],
         defining_paths: vec![Text::lossy("Makefile")],
-        terms: redlatch_types::records::CheckTermsV1::default(),
+        terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
     }
 }
 
@@ -140,20 +139,11 @@ impl Worker for Workload {
 }
 
 impl Workload {
-    /// The check, with test paths if the organism's feature level has them.
-    pub(super) fn required_check(&self) -> CheckV1 {
-        let mut check = check();
-        if self.stage.organism.genesis.feature_level >= SCOPE_LEVEL {
-            check.terms.test_paths = vec![Text::lossy("tests")];
-        }
-        check
-    }
-
     /// Has people add the check to the constitution, and waits until it is in force.
     pub async fn require_check(&self, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
             Some(it) if it.constitution.checks.is_empty() => {
-                NextStep::Change(amend_constitution(it, |it| it.checks = vec![self.required_check()]))
+                NextStep::Change(amend_constitution(it, |it| it.checks = vec![check()]))
             }
             Some(_) => NextStep::Done,
             None => NextStep::Wait,
@@ -220,7 +210,7 @@ impl Workload {
     /// # Errors
     /// The journal's refusal, or the stop that has ended the check.
     pub async fn get_checked(&self, agent: u64, land: &LandPayload, rng: &mut Rng) -> Result<Digest, Refusal> {
-        self.request_check(agent, land, &self.required_check(), rng).await?;
+        self.request_check(agent, land, &check(), rng).await?;
         let nodes = self.nodes(Role::Client, &agent_name(agent), None);
         loop {
             let listed = nodes.checks(land.candidate_digest(), SUBMIT_DEADLINE).await;

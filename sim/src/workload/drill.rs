@@ -20,7 +20,6 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::records::RedScope;
 
 use super::careless::{Careless, Move, PRINCIPAL};
-use super::missions::keep_stop_path_proven;
 use super::{Workload, activate, sign_and_deliver_red};
 use crate::goals::NextStep;
 use crate::goals::terms::{find_grant, restoration};
@@ -103,7 +102,7 @@ impl Workload {
     /// ended.
     pub(crate) fn for_drill(world: &World) -> Workload {
         let load = Workload::idle(world);
-        world.spawn(keep_stop_path_proven(load.clone()));
+        load.start_pulses(world);
         load.start_actuator(world);
         let drill = Drill {
             load: load.clone(),

@@ -6,13 +6,10 @@
 use std::time::Duration;
 
 use redlatch_base::world::sleep;
-use redlatch_journal::Authority;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
 use super::Workload;
-use super::people::RETRY_PAUSE;
 use crate::mission_acts::MissionAct;
 use crate::seed::Rng;
 use crate::world::World;
@@ -21,14 +18,10 @@ use crate::world::World;
 const SESSIONS: u64 = 2;
 /// The longest pause of a session between two acts, in milliseconds.
 const ACT_PAUSE_MS: u64 = 800;
-/// When the last proof of the stop path is this old, a new proof is submitted. A mission cannot advance while the last
-/// proof is too old.
-const PROOF_AGE_MS: u64 = PROOF_TEST_AGE_MS_MAX / 2;
 
 impl Workload {
     /// Starts sessions that take this many missions to their end, one after another.
     pub fn start_missions(&self, world: &World, missions: u64) {
-        world.spawn(keep_stop_path_proven(self.clone()));
         for session in 1..=SESSIONS {
             world.spawn(work(self.clone(), session, missions));
         }
@@ -58,19 +51,5 @@ async fn work(load: Workload, session: u64, missions: u64) {
             }
             None => {}
         }
-    }
-}
-
-/// Stands in for the sentinel's test pulses: it submits a new proof of the stop path before the last proof expires.
-pub(super) async fn keep_stop_path_proven(load: Workload) {
-    let is_proven = |state: &Authority| {
-        let age = state.stop_path_age_ms(state.clock.state_time)?;
-        Some(age < PROOF_AGE_MS)
-    };
-    while load.is_running() {
-        if load.read_state(is_proven) != Some(true) {
-            load.prove_stop_path().await;
-        }
-        sleep(RETRY_PAUSE).await;
     }
 }

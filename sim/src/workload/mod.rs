@@ -129,6 +129,7 @@ impl Workload {
     pub fn start(world: &World, plan: Plan) -> Workload {
         let load = Workload::idle(world);
         world.spawn(activate(load.clone()));
+        load.start_pulses(world);
         load.agents(world, plan);
         world.spawn(coordinator::run(load.clone(), plan));
         world.spawn(sentinel::run(load.clone(), plan));
@@ -172,6 +173,11 @@ impl Workload {
     /// a plan that has REDs, because the two stand-ins would each sign their own chain of REDs.
     pub fn start_ordered_reds(&self, world: &World) {
         world.spawn(sentinel::raise_ordered_reds(self.clone()));
+    }
+
+    /// Starts a stand-in for the sentinel's test pulses. Without a recent pulse, the journal permits nothing.
+    fn start_pulses(&self, world: &World) {
+        world.spawn(sentinel::keep_stop_path_proven(self.clone()));
     }
 
     /// Orders a stop.

@@ -198,15 +198,11 @@ impl Workload {
         }
     }
 
-    /// Has the journal record a person's approval. Does nothing for another basis, or at a feature level at which the
-    /// journal records no approvals. `None` if the journal refuses the approval.
+    /// Has the journal record a person's approval. Does nothing for another basis. `None` if the journal refuses the
+    /// approval.
     pub(super) async fn record_approval(&self, basis: &Basis) -> Option<()> {
-        let Basis::Approval(approval) = basis else {
-            return Some(());
-        };
-        if self.read_state(|state| Some(state.records_approvals()))? {
-            let record = RawCommand::RecordApproval(Box::new(approval.clone()));
-            self.propose_until_answered(record).await?;
+        if let Basis::Approval(approval) = basis {
+            self.propose_until_answered(RawCommand::RecordApproval(Box::new(approval.clone()))).await?;
         }
         Some(())
     }

@@ -55,6 +55,7 @@ impl Workload {
     }
 
     fn start_answers(&self, world: &World) {
+        self.start_pulses(world);
         for person in PERSONS {
             world.spawn(answer_changes(self.clone(), person));
         }
@@ -108,18 +109,10 @@ impl Workload {
         let is_open = |state: &Authority| Some(is_undecided(state, &intent).is_some());
         while self.is_running() && self.read_state(is_open) != Some(false) {
             sleep(Duration::from_millis(rng.below(DECISION_PAUSE_MS))).await;
-            let decision = self.read_state(|state| organism.decide_by_persons(state, intent, Vec::new(), rng));
+            let decision = self.read_state(|state| organism.decide_by_persons(state, intent, rng));
             if let Some(decision) = decision {
                 self.propose_until_answered(decision).await;
             }
-        }
-    }
-
-    /// Proves the stop path. Without a recent proof the journal decides nothing.
-    pub(super) async fn prove_stop_path(&self) {
-        let organism = &self.stage.organism;
-        if let Some(proof) = self.read_state(|state| Some(organism.prove_stop_path(state))) {
-            self.propose_until_answered(proof).await;
         }
     }
 }
@@ -129,10 +122,8 @@ impl Workload {
 async fn propose_and_decide(load: Workload) {
     let mut rng = load.rng("changes");
     super::activate(load.clone()).await;
-    load.prove_stop_path().await;
     load.change_until_done(|state| require_approvals(state, APPROVALS), &mut rng).await;
     while load.is_running() {
-        load.prove_stop_path().await;
         let frozen = load.freeze_change(Goal::Revoke(AGENTS), &mut rng).await;
         match frozen {
             Some(intent) => load.decide_when_possible(intent, &mut rng).await,
@@ -145,11 +136,9 @@ async fn propose_and_decide(load: Workload) {
 async fn call_and_decide(load: Workload) {
     let mut rng = load.rng("calls");
     super::activate(load.clone()).await;
-    load.prove_stop_path().await;
     load.change_until_done(divide_duties, &mut rng).await;
     while load.is_running() {
         for prefix in [OWNED, CALLS] {
-            load.prove_stop_path().await;
             match load.propose_change(new_call(prefix, &mut rng), &mut rng).await {
                 Some(intent) => load.decide_when_possible(intent, &mut rng).await,
                 None => sleep(RETRY_PAUSE).await,

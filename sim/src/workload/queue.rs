@@ -18,7 +18,7 @@ use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{HOUR_MS, TEAM_LEVEL};
+use redlatch_types::limits::HOUR_MS;
 use redlatch_types::records::{
     ActionPayload, ActorKind, BuildResult, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1,
     RequestEnd, SubjectPayload, Text,
@@ -142,9 +142,7 @@ impl Workload {
         let report = |result| QueueActV1::Build(entry.id, BuildV1 { onto: onto.clone(), result });
         let request = entry.requested();
         let mut result = build(&request, &onto);
-        if self.stage.organism.genesis.feature_level >= TEAM_LEVEL
-            && let BuildResult::Commit(_, contents, _) = &mut result
-        {
+        if let BuildResult::Commit(_, contents, _) = &mut result {
             *contents = contents.clone().with_lines(own_work(&request.head, parent).lines().as_ref());
         }
         let act = report(result);
@@ -175,8 +173,7 @@ impl Workload {
 
     /// Acts as a hostile leader: proposes the persons' decision without the verifiers' confirmations.
     async fn decide_unconfirmed(&self, intent: IntentDigest, rng: &mut Rng) {
-        if let Some(decision) = self.read_state(|it| self.stage.organism.decide_by_persons(it, intent, Vec::new(), rng))
-        {
+        if let Some(decision) = self.read_state(|it| self.stage.organism.decide_by_persons(it, intent, rng)) {
             self.propose_until_answered(decision).await;
         }
     }

@@ -27,7 +27,6 @@ use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, SubjectId};
 
 use super::checks::{CHECKED, check};
 use super::coordinator::build_claim;
-use super::missions::keep_stop_path_proven;
 use super::people::RETRY_PAUSE;
 use super::{Candidate, Workload, activate};
 use crate::goals::NextStep;
@@ -93,7 +92,7 @@ impl Member {
             DutyKind::Execute => self.execute(&run?, rng).await,
             DutyKind::Check => {
                 let land = run?.landing()?;
-                for check in [load.required_check(), block_check()] {
+                for check in [check(), block_check()] {
                     load.request_check(agent, &land, &check, rng).await.ok()?;
                 }
                 // Wait for ever. The runner's loop cancels this job when the phase ends.
@@ -158,7 +157,7 @@ impl Workload {
     pub(crate) fn for_runs(world: &World) -> Workload {
         let load = Workload::idle(world);
         world.spawn(activate(load.clone()));
-        world.spawn(keep_stop_path_proven(load.clone()));
+        load.start_pulses(world);
         world.spawn(decide(load.clone()));
         load.start_ordered_reds(world);
         load.start_actuator(world);

@@ -1,17 +1,20 @@
 //! Stands in for the sentinel in a world without the real parties. It signs REDs, and sends each RED to every node
 //! until it is latched. The REDs form a chain, and a *segment* is one command with all REDs that are not acknowledged
-//! yet.
+//! yet. The stand-in also sends the test pulses.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_base::world::{now_unix_ms, sleep, spawn};
+use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_types::Canonical;
 use redlatch_types::event::Accepted;
+use redlatch_types::limits::PROOF_TEST_EVERY_MS;
 use redlatch_types::records::RedScope;
 
+use super::people::RETRY_PAUSE;
 use super::{Plan, Workload};
 use crate::oracle::{Promised, RedSent};
 use crate::organism::{AGENTS, Outbox, agent_name};
@@ -19,6 +22,20 @@ use crate::seed::Rng;
 use crate::trace::Who;
 
 const DELIVERY_DEADLINE: Duration = Duration::from_secs(3);
+
+/// Submits a new proof of the stop path whenever the last one is as old as the sentinel lets it become.
+pub(super) async fn keep_stop_path_proven(load: Workload) {
+    let due_proof = |state: &Authority| {
+        let age = state.stop_path_age_ms(state.clock.state_time)?;
+        (age >= PROOF_TEST_EVERY_MS).then(|| load.stage.organism.prove_stop_path(state))
+    };
+    while load.is_running() {
+        if let Some(proof) = load.read_state(due_proof) {
+            load.propose_until_answered(proof).await;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
 
 /// Signs the planned REDs, one after another.
 pub(super) async fn run(load: Workload, plan: Plan) {

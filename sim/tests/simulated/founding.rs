@@ -10,7 +10,6 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::development::{Parties, genesis_at};
-use redlatch_journal::registry::{PROOF_LEVEL, SERVED_LEVEL};
 use redlatch_kit::{ROOT, key, node_key, production};
 use redlatch_link::founding::{FoundingNode, Speaker};
 use redlatch_model::settings::{DiskLimits, NodeSigningKeys, Timing};
@@ -21,6 +20,7 @@ use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_store::SimDisk;
 use redlatch_types::founding::{FoundingParty, parties};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope};
 
@@ -63,7 +63,7 @@ async fn node(id: u8, genesis: Arc<GenesisV1>) {
         limits: ProposerLimits::default(),
         archive: None,
         disk: DiskLimits::default(),
-        feature_level: SERVED_LEVEL,
+        feature_level: LATEST_LEVEL,
         metrics: diagnostics.metrics,
         readiness: diagnostics.readiness,
     });
@@ -154,7 +154,7 @@ fn machine(here: &Handle, id: u8) -> NodeBuilder<'_> {
 
 async fn run() {
     let parties = Parties { created_at: now_unix_ms() - 1_000, ..redlatch_kit::parties() };
-    let genesis = Arc::new(production(genesis_at(parties, PROOF_LEVEL - 1)));
+    let genesis = Arc::new(production(genesis_at(parties, LATEST_LEVEL)));
     let here = Handle::current();
     for id in 1..=3 {
         let genesis = Arc::clone(&genesis);

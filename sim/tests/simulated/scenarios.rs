@@ -47,7 +47,7 @@ scenarios! {
     a_rolled_back_verifier_does_not_vote "rolled_back_verifier" [1, 2];
     rolled_back_verifiers_do_not_vote "rolled_back_verifiers" [1, 2];
     a_rolled_back_sentinel_stops_everything "rolled_back_sentinel" [1, 2];
-    a_rolling_upgrade_ends_with_a_higher_level "rolling_upgrade" [1];
+    a_rolling_upgrade_ends_at_the_latest_level "rolling_upgrade" [1];
     a_damaged_log_is_refused_and_its_node_returns "damaged_log" [1];
     a_quarantined_node_rejoins_while_landings_go_on "quarantine" [1];
     a_roster_change_in_a_partition_loses_nothing "roster_change_in_partition" [1, 2];
