@@ -69,8 +69,7 @@ pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
         FileLinesV1 { path, added: vec![path], removed: Vec::new() }
     };
     let lines = ChangedLinesV1 { files: (bottom..=top).map(file).collect() };
-    ContentsV1 { tree: head.clone(), ancestors_optional: Some(ancestors), rebased_from_optional: None }
-        .with_lines(Some(&lines))
+    ContentsV1::new(head.clone(), Some(ancestors)).with_lines(Some(&lines))
 }
 
 /// The contents that a proposer lists for a landing outside the queue: one commit, which adds one line to a file of its
@@ -87,8 +86,12 @@ pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<ContentsV1>
 /// The result of a successful build of `commit` for the request. `change` is the digest of the change.
 pub(crate) fn built(request: &RequestedV1, commit: Bytes, change: Digest) -> BuildResult {
     let rebased_from_optional = Some(request.head.clone()).filter(|it| *it != commit);
-    let ancestors_optional = Some(Vec::from_iter(rebased_from_optional.clone()));
-    BuildResult::Commit(commit.clone(), ContentsV1 { tree: commit, ancestors_optional, rebased_from_optional }, change)
+    let ancestors = Some(Vec::from_iter(rebased_from_optional.clone()));
+    BuildResult::Commit(
+        commit.clone(),
+        ContentsV1 { rebased_from_optional, ..ContentsV1::new(commit, ancestors) },
+        change,
+    )
 }
 
 /// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.

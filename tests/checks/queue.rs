@@ -242,8 +242,8 @@ fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
     let id = |name: &str| Bytes(hex::decode(clone.git(&format!("rev-parse {name}"))).expect("an id"));
     let (commit, source) = (clone.commit("extra", request), clone.folder.display().to_string());
     git(&organism.bare(), &["fetch", "-q", &source, &format!("HEAD:refs/redlatch/candidate/{commit}")]);
-    let ancestors_optional = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
-    let contents = ContentsV1 { tree: id("HEAD^{tree}"), ancestors_optional, rebased_from_optional: None };
+    let ancestors = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
+    let contents = ContentsV1::new(id("HEAD^{tree}"), ancestors);
     let build = BuildV1 { onto: id("origin/main"), result: BuildResult::Commit(id("HEAD"), contents, Digest::ZERO) };
     let request = request.parse().expect("an id");
     let config = ClientConfig::read(&organism.organism_folder().join("clients/gate/client.toml")).expect("valid");

@@ -47,12 +47,16 @@ const TOPICS: [(&str, &str, &str); 8] = [
     (
         "landings.md",
         "Landings, checks and the queue",
-        "block check check_options declined forge forge_ci gate notes old_tests queue refs served_paths",
+        "asker block check check_options contents declined forge forge_ci gate notes old_tests queue refs served_paths",
     ),
     ("missions.md", "Missions and releases", "mission mission_event release run step_terms usage"),
     ("stops.md", "Stops and rollbacks", "alarm beat mandate pulse red rollback safety status"),
-    ("governance.md", "Rules and approvals", "admission bundled evidence governance human in_force"),
-    ("founding.md", "Founding, the roster and the root key", "class founding genesis replacement root roster"),
+    ("governance.md", "Rules and approvals", "admission bundled evidence governance human in_force owners"),
+    (
+        "founding.md",
+        "Founding, the roster and the root key",
+        "class founding genesis kernel party replacement root roster",
+    ),
 ];
 
 /// The types whose encoder is written by hand and not derived, each with a description of its encoding.
@@ -115,9 +119,10 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
 }
 
 /// Returns the page that describes the source file `name`. A submodule is on the page of its parent module. A leading
-/// `records/` in the name is ignored.
+/// `records/` or `stored/` in the name is ignored.
 fn topic_of(name: &str) -> Result<&'static str> {
-    let module = name.trim_start_matches("records/").split(['/', '.']).next().unwrap_or_default();
+    let module =
+        name.trim_start_matches("records/").trim_start_matches("stored/").split(['/', '.']).next().unwrap_or_default();
     match TOPICS.into_iter().find(|(_, _, modules)| modules.split(' ').any(|it| it == module)) {
         Some((page, ..)) => Ok(page),
         None => Err(format!("{FOLDER}{name} has no topic: add `{module}` to TOPICS in {}", file!()).into()),

@@ -222,7 +222,7 @@ fn an_external_effect_is_left_to_its_executor() {
 #[test]
 fn accepts_only_receipts_that_the_intent_names() {
     let mut world = World::new();
-    let change = world.amendment(|next| next.policy_clauses = vec![landing_clause()]);
+    let change = world.amendment(|next| next.set_policy_clauses(vec![landing_clause()]));
     world.make_change(change);
     let named = gate_passed(&world);
     let digest = freeze_with_evidence(&mut world, &[&named]);
@@ -283,7 +283,7 @@ fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs(
         let proposal = world.proposal("agent", MAIN, 0, 1);
         let land = proposal.payload.land().unwrap().clone();
         let packed = is_packed.then(|| land.resource.repository.clone()).into_iter().collect();
-        let contents = ContentsV1 { tree: land.new.clone(), ancestors_optional: None, rebased_from_optional: None };
+        let contents = ContentsV1::new(land.new.clone(), None);
         let result = BuildResult::Commit(land.new.clone(), contents, Digest::ZERO);
         let build = BuildV1 { onto: land.old.clone(), result };
         let entry = redlatch_journal::queue::Entry {

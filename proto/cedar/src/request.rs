@@ -104,7 +104,7 @@ fn entities(intent: &SovereignActionIntentV1, id: EntityUid, schema: &Schema) ->
     let attributes = HashMap::from([("path".to_owned(), text(changed_resource.path()))]);
     let realm = entity("Realm", changed_resource.realm())?;
     let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
-    if let Some(CallV1 { arguments, inputs, .. }) = intent.payload.call().map(|it| it.call.without_marks()) {
+    if let Some(CallV1 { arguments, inputs, .. }) = intent.payload.call().map(|it| &it.call) {
         let arguments = arguments.iter().map(|it| (it.name.to_string(), text(it.value.as_str())));
         let inputs = inputs.iter().map(|it| (it.name.to_string(), text(&it.digest.to_string())));
         all.extend([values(ARGUMENTS, arguments)?, values(INPUTS, inputs)?]);

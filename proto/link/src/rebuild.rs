@@ -225,7 +225,7 @@ impl<'a> Rebuild<'a> {
         let mut messages = Vec::from_iter(self.request.message_digest().into_iter().flat_map(|it| it.0));
         let ids = self.list(&self.onto, last, &[]).await?;
         messages.extend(self.read_all(&ids, |it| Digest::of(&it.message).0).await?.concat());
-        let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_patterns())));
+        let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_paths.clone())));
         let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;
         // Each entry is `MODE TYPE ID`, a tab and the path. An entry without a tab counts as defining.
         let defining = files.split_inclusive(|it| *it == 0).filter(|entry| {

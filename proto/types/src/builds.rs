@@ -162,11 +162,7 @@ impl RosterV1 {
         for it in policies {
             let party = next.pinned_party_mut(&it.party)?;
             let latest = party.latest_policy();
-            // The root's statement of a replacement can be stored at the end of `added_policies`. Keep it at the end.
-            let count = party.later_policies().len();
-            let statement = party.added_policies.split_off(count);
             add(&mut party.added_policies, latest, it)?;
-            party.added_policies.extend(statement);
         }
         Some(next)
     }

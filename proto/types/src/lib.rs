@@ -43,6 +43,7 @@ pub mod refusal;
 pub mod roster_chain;
 pub mod sentinel_rules;
 pub mod sign;
+mod stored;
 pub mod time;
 pub mod tree;
 

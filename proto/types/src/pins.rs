@@ -60,7 +60,7 @@ impl ReportedPins {
         if !is_listed && !allows_any(party.builds_digest, any_build()) {
             return Err(NotPinned::Builds { pinned: party.latest_builds(), given: self.builds });
         }
-        let is_pinned = party.policy_digest == self.policy || party.later_policies().contains(&self.policy);
+        let is_pinned = party.policy_digest == self.policy || party.added_policies.contains(&self.policy);
         if !is_pinned && !allows_any(party.policy_digest, any_policy()) {
             return Err(NotPinned::Policy { pinned: party.latest_policy(), given: self.policy });
         }

@@ -256,16 +256,21 @@ fn swap(it: &SwapPayload) -> Value {
     fields!(SwapPayload { resource: resource, old: hex, new: hex })(it)
 }
 
-/// Converts a guarded call as its action receives it: without the marked arguments that carry the rule for repeats.
+/// Converts a guarded call as its action receives it, and so without its rule about repeats.
 pub(super) fn call(it: &CallV1) -> Value {
+    let CallV1 { action, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
     let argument = fields!(CallArgumentV1 { name: text, value: text });
     let input = fields!(CallInputV1 { name: text, digest: text, bytes: text });
-    let plain = it.without_marks();
-    fields!(CallV1 { action: text, definition_digest: text, arguments: list(argument), inputs: list(input) })(&plain)
+    json!({
+        "action": text(action),
+        "definition_digest": text(definition_digest),
+        "arguments": list(argument)(arguments),
+        "inputs": list(input)(inputs),
+    })
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {
-    fields!(ConstitutionV1 {
+    let mut written = fields!(ConstitutionV1 {
         constitution_epoch: text,
         previous_constitution_digest: text,
         effective_at: time,
@@ -278,7 +283,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
         old_runtime_approval_digest: text,
         safety_kernel_digest: text,
         quorum_signature_required: number_or_flag,
-        policy_clauses: list(clause),
+        policy: |_| Value::Null,
         human_approvals_required: text,
         webauthn_rp_id: text,
         webauthn_origins: list(text),
@@ -292,7 +297,13 @@ fn constitution(it: &ConstitutionV1) -> Value {
         served_paths: list(paths::served),
         change_approvals: list(text),
         forges: list(queue::forge_rules),
-    })(it)
+    })(it);
+    if let Some(members) = written.as_object_mut() {
+        members.shift_remove("policy");
+        members.insert("policy_clauses".to_owned(), it.policy_clauses().map(clause).collect());
+        members.insert("owner_rules".to_owned(), it.owner_rules().iter().map(paths::owner_rule).collect());
+    }
+    written
 }
 
 fn base(it: &BaseV1) -> Value {
@@ -312,8 +323,13 @@ fn check(it: &CheckV1) -> Value {
         time_limit_seconds: text,
         runners: list(text),
         defining_paths: list(text),
+        options: check_options,
         terms: check_terms,
     })(it)
+}
+
+fn check_options(it: &CheckOptions) -> Value {
+    fields!(CheckOptions { protection: text, tries: optional(text), allows_overlay: number_or_flag })(it)
 }
 
 fn check_terms(it: &CheckTermsV1) -> Value {

@@ -128,12 +128,12 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
 
 /// The case of a guarded call: `publish` with the argument `tag` and the input `package`.
 pub(crate) fn call_case() -> Case {
-    let call = CallV1 {
-        action: "publish".parse().expect("a name"),
-        definition_digest: Digest::ZERO,
-        arguments: vec![CallArgumentV1 { name: Text::lossy("tag"), value: Text::lossy("next") }],
-        inputs: vec![CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 1 }],
-    };
+    let call = CallV1::new(
+        "publish".parse().expect("a name"),
+        Digest::ZERO,
+        vec![CallArgumentV1 { name: Text::lossy("tag"), value: Text::lossy("next") }],
+        vec![CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 1 }],
+    );
     let resource = ExternalResource { realm: "ops".parse().expect("a name"), path: Text::lossy("calls/npm") };
     let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
     changed_case(&[1; 20], &[2; 20], vec![], |it, _| (it.action, it.payload) = (payload.class(), payload.clone()))

@@ -15,7 +15,7 @@
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
 use redlatch_types::event::Origination;
-use redlatch_types::limits::{OWNER_RULES_BYTES_MAX, SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
     OutcomeKind, ProposalV1, RollbackOrderV1, SovereignActionIntentV1,
@@ -30,10 +30,6 @@ use crate::planted::Bug;
 
 /// The name that is recorded in place of the declining person if a stop has undone the work.
 const SENTINEL_NAME: &str = "sentinel";
-/// Size limit for a landing's list of the owner rules that it touches. The list has a digest, and one byte for each
-/// rule.
-/// A rule itself takes more than 16 bytes, so a sixteenth of the limit for all rules is enough.
-const OWNED_LIST_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
 
 /// Returns the warning because of which persons must decide a landing. `None` if neither refused work nor a failed
 /// rollback concerns the landing.
@@ -88,13 +84,8 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
 
 /// Checks that the contents of `commit` list few enough ancestors, and that all ids have the length of `commit`.
 pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
-    // From `TEAM_LEVEL` on, the list of ancestors can end with two tagged elements that are not ids: the touched owner
-    // rules and the changed lines. A tagged element that is malformed, or that comes below that level, is treated as an
-    // id, and so is refused for its length.
-    let has_owned = contents.owned_list().is_some_and(|it| it.len() <= OWNED_LIST_BYTES_MAX);
-    let tagged = usize::from(contents.lines().is_some()) + usize::from(has_owned);
-    let listed = contents.ancestors_optional.as_deref().unwrap_or_default();
-    let ancestors = if state.feature_level() >= TEAM_LEVEL { &listed[..listed.len() - tagged] } else { listed };
+    let listed = contents.listing_optional.iter();
+    let ancestors = Vec::from_iter(listed.flat_map(|it| it.elements_checked_as_ids(state.feature_level())));
     // Each ancestor has two ids: its commit and its tree.
     ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
     let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
@@ -164,8 +155,8 @@ pub(crate) fn lines_of_intent(
         return None;
     }
     match &intent.request_optional {
-        Some(it) => state.request(&it.request_id)?.contents()?.lines(),
-        None => ProposalV1::from_canonical(&origin.payload.0).ok()?.contents_optional?.lines(),
+        Some(it) => state.request(&it.request_id)?.contents()?.lines().cloned(),
+        None => ProposalV1::from_canonical(&origin.payload.0).ok()?.contents_optional?.lines().cloned(),
     }
 }
 
@@ -182,7 +173,7 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
         objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
         decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
         cause: Some(DeclineRelation::Removed),
-        lines: listed_contents.and_then(ContentsV1::lines),
+        lines: listed_contents.and_then(ContentsV1::lines).cloned(),
     });
     Some(())
 }

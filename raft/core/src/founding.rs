@@ -14,9 +14,9 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{QUEUE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ActorKind, Allowance, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
-    CheckV1, ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, KERNEL_NAME,
-    Mode, ONE_SERVER_DOMAIN, OrganismKind, PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1,
-    Text, grants_digest,
+    CheckV1, ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, KernelName,
+    Mode, ONE_SERVER_DOMAIN, OrganismKind, PolicyClauseV1, PolicyEntry, ProtectionV1, RelyingPartyV1, RosterV1,
+    SafetyKernelV1, Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -131,7 +131,7 @@ fn kernel(terms: &Terms) -> SafetyKernelV1 {
     let roster = &terms.roster;
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
     SafetyKernelV1 {
-        kernel_id: Name::new(KERNEL_NAME).expect("the constant must be a valid name"),
+        kernel_id: KernelName::default(),
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
         canonicalization_version: CANONICALIZATION_VERSION,
         pinned_external_root_key: terms.root,
@@ -182,7 +182,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         old_runtime_approval_digest: Digest::ZERO,
         safety_kernel_digest: kernel.digest(),
         quorum_signature_required: true,
-        policy_clauses: terms.policy_clauses.clone(),
+        policy: terms.policy_clauses.iter().cloned().map(PolicyEntry::Clause).collect(),
         human_approvals_required: terms.human_approvals_required,
         webauthn_rp_id: terms.webauthn_rp_id.clone(),
         webauthn_origins: terms.webauthn_origins.clone(),

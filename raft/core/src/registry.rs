@@ -14,7 +14,7 @@
 use std::sync::LazyLock;
 
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClauseV1, RiskClass, Tier,
+    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClauseV1, PolicyEntry, RiskClass, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -153,7 +153,7 @@ pub fn classify(
     payload: &ActionPayload,
     mode: Mode,
     feature_level: u64,
-    clauses: &[PolicyClauseV1],
+    policy: &[PolicyEntry],
 ) -> Result<Classification, Refusal> {
     let action = payload.class();
     let row = ROWS
@@ -171,7 +171,7 @@ pub fn classify(
     };
     let policy_decides = default_variant == QUORUM
         && mode_allows(mode, action, AuthorityVariant::Policy)
-        && matching_clauses(clauses, payload, row.risk).next().is_some();
+        && matching_clauses(policy, payload, row.risk).next().is_some();
     Ok(Classification {
         variant: if policy_decides { AuthorityVariant::Policy } else { default_variant },
         tier: tier_with_parts(row, payload),
@@ -189,12 +189,12 @@ fn tier_with_parts(row: &Row, payload: &ActionPayload) -> Tier {
 
 /// The clauses that decide `payload` at `risk`, in the constitution's order.
 pub fn matching_clauses<'a>(
-    clauses: &'a [PolicyClauseV1],
+    policy: &'a [PolicyEntry],
     payload: &'a ActionPayload,
     risk: RiskClass,
 ) -> impl Iterator<Item = &'a PolicyClauseV1> {
     let resource = payload.resource();
-    clauses.iter().filter(move |clause| {
+    policy.iter().filter_map(PolicyEntry::clause).filter(move |clause| {
         clause.action_classes.contains(&payload.class())
             && clause.risk_domains.contains(&risk)
             && clause.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))

@@ -41,7 +41,7 @@ impl Authority {
     /// The earlier call that `payload` would repeat, by the rule in `payload`. If that rule has no window, a done call
     /// counts for one day.
     pub fn earlier_call(&self, payload: &CallPayload) -> Option<EarlierCall> {
-        let rule = payload.call.repeat_rule();
+        let rule = &payload.call.repeat_rule;
         let window = rule.window_ms().unwrap_or(COMPENSATION_WINDOW_MS);
         let is_same = |live: &Intent| live.intent.payload.call().is_some_and(|it| rule.are_same(payload, it));
         let live = self.intents.iter().filter(|(_, it)| is_same(it));
@@ -93,9 +93,9 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     else {
         return Ok(None);
     };
-    let rule = payload.call.repeat_rule();
-    let asks_second_run = payload.call.is_again();
-    if rule == RepeatRule::Repeatable && !asks_second_run {
+    let rule = &payload.call.repeat_rule;
+    let asks_second_run = payload.call.is_again;
+    if *rule == RepeatRule::Repeatable && !asks_second_run {
         return Ok(None);
     }
     let earlier = state.earlier_call(payload);
@@ -126,7 +126,7 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
 /// Whether the memory can take one more call, even if all unfinished ones are done first.
 fn has_room(state: &Authority) -> bool {
     let unfinished = state.unfinished_intents().filter(|(_, it)| {
-        it.intent.payload.call().is_some_and(|it| it.call.repeat_rule().window_ms().is_some())
+        it.intent.payload.call().is_some_and(|it| it.call.repeat_rule.window_ms().is_some())
             && matches!(state.call_stage(it), Some(CallStage::Open | CallStage::Unknown))
     });
     state.calls.done.len() + unfinished.count() < CALLS_REMEMBERED_MAX
@@ -135,7 +135,7 @@ fn has_room(state: &Authority) -> bool {
 /// Adds an intent that has just been done to the memory, if the intent is a call whose rule has a window.
 pub(crate) fn done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let payload = state.intents.get(intent)?.intent.payload.call()?;
-    let rule = payload.call.repeat_rule();
+    let rule = &payload.call.repeat_rule;
     let done_at = state.clock.state_time;
     let expires_at = done_at.saturating_add(rule.window_ms()?);
     if !Bug::DoneCallIsForgotten.planted() {

@@ -34,12 +34,17 @@ fn check_every_change_is_visible<T: Clone>(
     }
 }
 
+fn first_clause(constitution: &mut ConstitutionV1) -> &mut PolicyClauseV1 {
+    let PolicyEntry::Clause(clause) = &mut constitution.policy[0] else { panic!("an owner rule") };
+    clause
+}
+
 #[test]
 fn a_person_sees_every_rule_of_a_constitution() {
     let world = World::new();
     let amend = |it| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution: it }));
     let mut rules = world.governance().constitution;
-    rules.policy_clauses = vec![landing_clause()];
+    rules.set_policy_clauses(vec![landing_clause()]);
     rules.relying_parties =
         vec![RelyingPartyV1 { rp_id: Text::lossy("browser"), origins: vec![Text::lossy("https://browser")] }];
     let changes: [fn(&mut ConstitutionV1); 25] = [
@@ -60,21 +65,21 @@ fn a_person_sees_every_rule_of_a_constitution() {
         |c| c.old_runtime_approval_digest = digest("other"),
         |c| c.safety_kernel_digest = digest("other"),
         |c| c.quorum_signature_required ^= true,
-        |c| c.policy_clauses[0].resource_environment_scope[0].ref_prefix = Text::lossy("refs/"),
-        |c| c.policy_clauses[0].required_gates.clear(),
+        |c| first_clause(c).resource_environment_scope[0].ref_prefix = Text::lossy("refs/"),
+        |c| first_clause(c).required_gates.clear(),
         |c| c.human_approvals_required += 1,
         |c| c.webauthn_rp_id = Text::lossy("elsewhere"),
         |c| c.webauthn_origins.push(Text::lossy("https://elsewhere")),
         |c| c.relying_parties[0].rp_id = Text::lossy("elsewhere"),
         |c| c.relying_parties[0].origins.clear(),
-        |c| c.mission_refs = c.policy_clauses[0].resource_environment_scope.clone(),
+        |c| c.mission_refs = landing_clause().resource_environment_scope,
     ];
     check_every_change_is_visible("constitution", &rules, amend, &changes);
     let changes: [fn(&mut ConstitutionV1); 4] = [
-        |c| c.policy_clauses[0].clause_id = id("other"),
-        |c| c.policy_clauses[0].action_classes.clear(),
-        |c| c.policy_clauses[0].risk_domains.push(RiskClass::High),
-        |c| c.policy_clauses[0].runners.clear(),
+        |c| first_clause(c).clause_id = id("other"),
+        |c| first_clause(c).action_classes.clear(),
+        |c| first_clause(c).risk_domains.push(RiskClass::High),
+        |c| first_clause(c).runners.clear(),
     ];
     check_every_change_is_visible("clause", &rules, amend, &changes);
 }
@@ -200,7 +205,7 @@ fn the_root_sees_every_term_of_its_act() {
         |a| a.previous_kernel_digest = digest("other"),
         |a| a.reason = Text::lossy("another"),
         |a| a.old_outbox_root_optional = None,
-        |a| a.kernel.kernel_id = id("other"),
+        |a| a.kernel.kernel_id = id::<redlatch_types::Name>("other").into(),
         |a| a.kernel.verifier_binary_digest = digest("other"),
         |a| a.kernel.canonicalization_version += 1,
         |a| a.kernel.pinned_external_root_key = key(99).public_key(),

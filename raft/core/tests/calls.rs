@@ -11,12 +11,7 @@ use super::world::*;
 
 pub(super) fn call(path: &str) -> CallPayload {
     let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("1") };
-    let call = CallV1 {
-        action: id("deploy"),
-        definition_digest: digest("definition"),
-        arguments: vec![argument("a"), argument("b")],
-        inputs: Vec::new(),
-    };
+    let call = CallV1::new(id("deploy"), digest("definition"), vec![argument("a"), argument("b")], Vec::new());
     CallPayload::new(ExternalResource { realm: id("repo"), path: Text::lossy(path) }, Bytes::default(), call)
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn a_landing_needs_the_passed_receipt_of_its_check_among_its_evidence
 #[test]
 fn persons_and_policies_need_the_receipt_too() {
     let mut world = World::with_check();
-    world.make_change(world.amendment(|it| it.policy_clauses = vec![landing_clause()]));
+    world.make_change(world.amendment(|it| it.set_policy_clauses(vec![landing_clause()])));
     let by_policy = landing(&world, 1);
     assert_eq!(frozen(&mut world, &by_policy), Err(Refusal::CheckMissing));
     world.governance_mut().grants.clear();

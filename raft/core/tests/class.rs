@@ -85,8 +85,13 @@ fn a_growth_needs_new_keys_outside_the_first_server() {
         ("old keys in two domains", growth_act(&world, |it| it.roster.verifiers[3].failure_domain = id("d"))),
         ("the old stop path", growth_act(&world, |it| it.roster.actuator.key = key(ACTUATOR).public_key())),
         ("two domains", growth_act(&world, |it| it.roster.verifiers[1].failure_domain = id("b"))),
-        ("no mark", growth_act(&world, |it| it.kernel.kernel_id = id(KERNEL_NAME))),
-        ("an earlier position", growth_act(&world, |it| it.kernel.kernel_id = id("redlatch-kernel-1.grown-at-1"))),
+        ("no mark", growth_act(&world, |it| it.kernel.kernel_id = KernelName::default())),
+        (
+            "an earlier position",
+            growth_act(&world, |it| {
+                it.kernel.kernel_id = id::<redlatch_types::Name>("redlatch-kernel-1.grown-at-1").into()
+            }),
+        ),
     ] {
         assert_eq!(world.state.clone().begin_history(&act).err(), Some(Refusal::KernelFloor), "{case}");
     }
@@ -109,7 +114,7 @@ fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
     back.kernel.set_one_server(&[]);
     back.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id(ONE_SERVER_DOMAIN));
     let mut unmarked = next_root_act(&world);
-    unmarked.kernel.kernel_id = id(KERNEL_NAME);
+    unmarked.kernel.kernel_id = KernelName::default();
     for act in [back, unmarked] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
     }

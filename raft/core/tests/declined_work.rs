@@ -13,11 +13,7 @@ const OTHER_BRANCH: &str = "refs/heads/other";
 
 fn contents(tree: u8, ancestors: &[u8]) -> Box<ContentsV1> {
     let id = |n: &u8| Bytes(vec![*n; 20]);
-    Box::new(ContentsV1 {
-        tree: id(&tree),
-        ancestors_optional: Some(ancestors.iter().map(id).collect()),
-        rebased_from_optional: None,
-    })
+    Box::new(ContentsV1::new(id(&tree), Some(ancestors.iter().map(id).collect())))
 }
 
 /// A landing that needs no check, and that the agent's grant reaches.
@@ -65,7 +61,7 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
     // The intent ends before the second person answers.
     world.tick(world.intent(declined).expires_at);
     assert!(!world.state.authority.intents.contains_key(&declined));
-    let cut = ContentsV1 { ancestors_optional: None, ..*contents(102, &[]) };
+    let cut = ContentsV1 { listing_optional: None, ..*contents(102, &[]) };
     for (commit, contents, expected) in [
         (1, Some(contents(102, &[])), Some(DeclineRelation::Commit)),
         (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
@@ -137,7 +133,7 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
 fn refuses_contents_that_are_too_long_or_no_object_ids() {
     let mut world = World::with_check();
     let long = contents(101, &[3; 2 * ContentsV1::ANCESTORS_MAX + 1]);
-    let short = ContentsV1 { tree: Bytes(vec![1]), ancestors_optional: None, rebased_from_optional: None };
+    let short = ContentsV1::new(Bytes(vec![1]), None);
     for (contents, refusal) in [(long, Refusal::LimitExceeded), (Box::new(short), Refusal::UnlandableCandidate)] {
         let proposal = landing(&world, 1, Some(contents));
         assert_eq!(world.freeze_as("agent", &proposal), Err(refusal));

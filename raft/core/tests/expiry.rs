@@ -319,7 +319,7 @@ fn m1_i8_refuses_a_policy_decision_without_a_complete_clause() {
         let governance = world.governance_mut();
         let mut clause = landing_clause();
         empty(&mut clause);
-        governance.constitution.policy_clauses = vec![clause];
+        governance.constitution.set_policy_clauses(vec![clause]);
         governance.epoch.constitution_digest = governance.constitution.digest();
         let passed = gate_passed(&world);
         let digest = freeze_with_evidence(&mut world, &[&passed]);

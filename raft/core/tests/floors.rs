@@ -176,7 +176,7 @@ fn m1_i21_enforces_each_term_of_the_constitution() {
             g.constitution.effective_at = g.created_at + 1;
         }),
         ("too many clauses", Constitution, |g| {
-            g.constitution.policy_clauses = vec![landing_clause(); limits::POLICY_CLAUSES_MAX + 1];
+            g.constitution.set_policy_clauses(vec![landing_clause(); limits::POLICY_CLAUSES_MAX + 1]);
         }),
         ("level 0", Receipts, |g| g.feature_level = 0),
         ("an unsupported level", Receipts, |g| {
@@ -188,7 +188,7 @@ fn m1_i21_enforces_each_term_of_the_constitution() {
         assert_eq!(genesis_refusal(&record), Refusal::BadGenesis, "{case}");
     }
     let most = changed_genesis(genesis(parties()), Constitution, |g| {
-        g.constitution.policy_clauses = vec![landing_clause(); limits::POLICY_CLAUSES_MAX];
+        g.constitution.set_policy_clauses(vec![landing_clause(); limits::POLICY_CLAUSES_MAX]);
     });
     World::before_genesis().ok(seal_genesis(&most));
 }
@@ -213,7 +213,7 @@ fn m1_i8_refuses_a_clause_with_an_empty_or_too_long_list() {
             let change = world.amendment(|c| {
                 let mut clause = landing_clause();
                 list(&mut clause, n);
-                c.policy_clauses = vec![clause];
+                c.set_policy_clauses(vec![clause]);
             });
             let refused = world.refused_change(change);
             assert_eq!(refused, Refusal::KernelFloor, "list {index} of {n}");
@@ -221,14 +221,14 @@ fn m1_i8_refuses_a_clause_with_an_empty_or_too_long_list() {
         let change = world.amendment(|c| {
             let mut clause = landing_clause();
             list(&mut clause, limits::SCOPES_MAX);
-            c.policy_clauses = vec![clause];
+            c.set_policy_clauses(vec![clause]);
         });
         world.freeze_change(change);
     }
     let change = world.amendment(|c| {
         let mut clause = landing_clause();
         clause.action_classes.push(ActionClass::KeyChange);
-        c.policy_clauses = vec![clause];
+        c.set_policy_clauses(vec![clause]);
     });
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }

@@ -63,7 +63,7 @@ pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
         ("another predecessor", |c| c.previous_constitution_digest = digest("other")),
         ("approves itself", |c| c.old_runtime_approval_digest = digest("me")),
         ("clause without evidence", |c| {
-            c.policy_clauses = vec![PolicyClauseV1 {
+            c.set_policy_clauses(vec![PolicyClauseV1 {
                 clause_id: id("any"),
                 action_classes: vec![ActionClass::Land],
                 risk_domains: vec![RiskClass::Low],
@@ -73,7 +73,7 @@ pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
                 }],
                 required_gates: Vec::new(),
                 runners: Vec::new(),
-            }];
+            }]);
         }),
     ];
     for (case, change) in changes {

@@ -11,7 +11,7 @@ use super::world::*;
 /// passed.
 fn world_with_clause() -> World {
     let mut world = World::new();
-    let change = world.amendment(|c| c.policy_clauses = vec![landing_clause()]);
+    let change = world.amendment(|c| c.set_policy_clauses(vec![landing_clause()]));
     world.make_change(change);
     world
 }

@@ -132,7 +132,7 @@ fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
     assert!(!world.governance().awaits_key);
 
     let mut cleared = next_root_act(&world);
-    cleared.roster.actuator.added_policies.clear();
+    cleared.roster.actuator.replacement = ReplacementStatement::default();
     let later = replacing_act(&world, replace_server);
     for act in [cleared, restated(later.clone(), |it| it.sentinel_optional = None)] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);

@@ -162,7 +162,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
     let crew = World::with_crew;
     let runner = World::with_runner;
     let mut with_policy = runner();
-    with_policy.make_change(with_policy.amendment(|it| it.policy_clauses = vec![landing_clause()]));
+    with_policy.make_change(with_policy.amendment(|it| it.set_policy_clauses(vec![landing_clause()])));
     let mut with_effector = World::with_measurers();
     for subject in with_effector.governance_mut().subjects.values_mut() {
         subject.scopes.push(id("prod"));
@@ -295,7 +295,7 @@ pub(super) fn a_result_from_before_the_stop_of_its_runner_never_counts() {
 #[test]
 fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
     let mut world = World::with_runner();
-    world.make_change(world.amendment(|it| it.policy_clauses = vec![landing_clause()]));
+    world.make_change(world.amendment(|it| it.set_policy_clauses(vec![landing_clause()])));
     stop(&mut world, &mut Outbox::new(), "subject:runner");
     world.make_change(reset(&[1]));
     for (time, expected) in [(world.now(), Err(Refusal::Expired)), (world.now() + 1, Ok(()))] {

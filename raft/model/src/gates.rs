@@ -71,7 +71,7 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     let encoded = planned.into_iter().map(|(entry, step)| {
         let mut entry = entry.clone();
         if let Some(BuildResult::Commit(_, contents, _)) = entry.built.as_mut().map(|it| &mut it.build.result) {
-            contents.ancestors_optional = None;
+            contents.listing_optional = None;
         }
         (entry, step).to_canonical()
     });

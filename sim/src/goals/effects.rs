@@ -47,9 +47,9 @@ pub(super) fn routine(organism: &Organism, state: &Authority, governance: &Gover
         return terms::mode(governance, Mode::PolicyAutonomous);
     }
     let clause = organism.routine_clause();
-    if !governance.constitution.policy_clauses.contains(&clause) {
+    if !governance.constitution.policy_clauses().any(|it| *it == clause) {
         return NextStep::Change(terms::amend_constitution(governance, |it| {
-            it.policy_clauses.push(clause);
+            it.policy.push(redlatch_types::records::PolicyEntry::Clause(clause));
         }));
     }
     NextStep::Change(ActionPayload::Land(LandPayload { resource, old, new }))

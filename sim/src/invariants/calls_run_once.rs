@@ -27,9 +27,9 @@ fn check(history: &History) -> Result<(), String> {
             continue;
         };
         let payload = &journal.calls[&intent];
-        let rule = payload.call.repeat_rule();
+        let rule = &payload.call.repeat_rule;
         // It is enough that the intent requires persons. `decisions_rest_on_votes` checks that they really decide.
-        let is_second_run = payload.call.is_again() && journal.variants.get(&intent) == Some(&AuthorityVariant::Human);
+        let is_second_run = payload.call.is_again && journal.variants.get(&intent) == Some(&AuthorityVariant::Human);
         let is_repeated = |first: &IntentDigest| {
             rule.are_same(payload, &journal.calls[first])
                 && rule.window_ms().is_some_and(|it| forbids_repeat(journal, *first, *position, it))
@@ -65,7 +65,7 @@ mod tests {
     /// A call that runs once within a second.
     fn call(action: &str, is_again: bool) -> CallV1 {
         let action = parse_name(action);
-        let call = CallV1 { action, definition_digest: Digest::ZERO, arguments: Vec::new(), inputs: Vec::new() };
+        let call = CallV1::new(action, Digest::ZERO, Vec::new(), Vec::new());
         call.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, is_again)
     }
 
@@ -104,7 +104,12 @@ mod tests {
     #[test]
     fn accepts_another_call_and_a_call_without_a_rule() {
         assert!(holds(None, call("deploy", false), AuthorityVariant::AgentQuorum, 0));
-        assert!(holds(None, call("refund", false).without_marks(), AuthorityVariant::AgentQuorum, 0));
+        assert!(holds(
+            None,
+            call("refund", false).with_repeats(&RepeatRule::Unstated, false),
+            AuthorityVariant::AgentQuorum,
+            0
+        ));
     }
 
     #[test]

@@ -57,7 +57,7 @@ pub(super) async fn verifiers_lost(world: &mut World) -> Result<Workload, Failur
 
     // The statement is stored among the actuator's policies, so clearing that list removes it.
     let mut without_statement = story.draft(&servers).await?;
-    without_statement.roster.actuator.added_policies.clear();
+    without_statement.roster.actuator.replacement = Default::default();
     story.expect_refusal("an act without a statement", story.sign(&without_statement)).await?;
     if story.world.seed.0.is_multiple_of(2) {
         // The root first names new servers that never start, so the new verifiers never witness this extra act.

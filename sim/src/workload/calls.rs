@@ -27,12 +27,12 @@ impl Workload {
     ) -> Result<IntentDigest, Refusal> {
         let path = Text::lossy(&format!("{CALLS}{}", rng.digest()));
         let resource = ExternalResource { realm: parse_name(REPOSITORY), path };
-        let call = CallV1 {
-            action: parse_name("refund"),
-            definition_digest: Digest::of(b"definition"),
-            arguments: vec![CallArgumentV1 { name: Text::lossy("order"), value: Text::lossy(order) }],
-            inputs: Vec::new(),
-        };
+        let call = CallV1::new(
+            parse_name("refund"),
+            Digest::of(b"definition"),
+            vec![CallArgumentV1 { name: Text::lossy("order"), value: Text::lossy(order) }],
+            Vec::new(),
+        );
         let rule = RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by: Vec::new() };
         let payload = CallPayload::new(resource, Bytes::default(), call.with_repeats(&rule, is_again));
         let change = move |it: &mut ProposalV1| {

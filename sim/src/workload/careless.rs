@@ -321,12 +321,7 @@ impl<'a> Careless<'a> {
 
     fn call(&mut self) -> Option<Move> {
         let resource = ExternalResource { realm: parse_name(REALM), path: Text::lossy(&format!("{CALLS}deploy")) };
-        let call = CallV1 {
-            action: parse_name("deploy"),
-            definition_digest: Digest::of(b"definition"),
-            arguments: Vec::new(),
-            inputs: Vec::new(),
-        };
+        let call = CallV1::new(parse_name("deploy"), Digest::of(b"definition"), Vec::new(), Vec::new());
         let payload = CallPayload::new(resource.clone(), self.external_head(&resource), call);
         self.propose(CALLER, ActionPayload::Call(Box::new(payload)), |_| {})
     }

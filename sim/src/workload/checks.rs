@@ -77,6 +77,7 @@ pub(super) fn check() -> CheckV1 {
         time_limit_seconds: 60,
         runners: vec![RUNNER.parse().expect("a name")],
         defining_paths: vec![Text::lossy("Makefile")],
+        options: redlatch_types::records::CheckOptions::NONE,
         terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
     }
 }

@@ -320,12 +320,7 @@ pub(super) fn new_call(prefix: &str, rng: &mut Rng) -> ActionPayload {
         realm: REPOSITORY.parse().expect("a name"),
         path: Text::lossy(&format!("{prefix}{}", rng.digest())),
     };
-    let call = CallV1 {
-        action: "deploy".parse().expect("a name"),
-        definition_digest: rng.digest(),
-        arguments: Vec::new(),
-        inputs: Vec::new(),
-    };
+    let call = CallV1::new("deploy".parse().expect("a name"), rng.digest(), Vec::new(), Vec::new());
     ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)))
 }
 

@@ -143,7 +143,7 @@ impl Workload {
         let request = entry.requested();
         let mut result = build(&request, &onto);
         if let BuildResult::Commit(_, contents, _) = &mut result {
-            *contents = contents.clone().with_lines(own_work(&request.head, parent).lines().as_ref());
+            *contents = contents.clone().with_lines(own_work(&request.head, parent).lines());
         }
         let act = report(result);
         if request.method == LandingMethod::Exact {

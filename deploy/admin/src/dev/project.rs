@@ -169,8 +169,6 @@ impl Project {
         if self.report || self.no_report {
             options.protection = if self.report { TestProtection::Report } else { TestProtection::Scripts };
         }
-        // The options are stored as entries of `paths`. Take them out while the paths are compared and replaced.
-        let old = old.with_options(CheckOptions::NONE);
         let has_usual_paths = old.paths == old.usual_paths();
         let mut check = Check { lfs: old.lfs || self.lfs, ..old.clone() };
         check.command = self.check.clone().unwrap_or(check.command);

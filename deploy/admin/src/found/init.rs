@@ -228,7 +228,7 @@ mod tests {
                 old: Bytes::default(),
                 new: Bytes(vec![1; 20]),
             });
-            let clauses = &made.constitution.policy_clauses;
+            let clauses = &made.constitution.policy;
             let mode = Mode::PolicyAutonomous;
             let level = made.feature_level;
             let classified = classify(Ingress::Cli, &landing, mode, level, clauses);

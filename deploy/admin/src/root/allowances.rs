@@ -87,7 +87,7 @@ mod tests {
         let founded = kernel.clone();
         let allowing = Allowances { allow: vec![Allowance::AgentsAlone], forbid: Vec::new() };
         allowing.apply(&mut kernel).unwrap();
-        assert_eq!(kernel.kernel_id.as_str(), "redlatch-kernel-1.one-server.agents-alone.served-passkeys");
+        assert_eq!(kernel.kernel_id.to_string(), "redlatch-kernel-1.one-server.agents-alone.served-passkeys");
         assert!(allowing.apply(&mut kernel).unwrap_err().to_string().contains("allowed already"));
         forbidding.apply(&mut kernel).unwrap();
         assert_eq!(kernel, founded);

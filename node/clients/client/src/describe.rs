@@ -267,7 +267,7 @@ fn decision(body: &Authorized) -> EventView {
 
 /// A guarded call as `ACTION@DIGEST`, followed by `NAME="VALUE"` for each argument and `NAME@DIGEST` for each input.
 fn call_text(call: &CallV1) -> String {
-    let arguments = call.given_arguments().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
+    let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
     let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
     format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
 }

@@ -180,7 +180,7 @@ impl InForce {
             return None;
         }
         let mode = self.epoch.active_mode;
-        let clauses = &self.constitution.policy_clauses;
+        let clauses = &self.constitution.policy;
         let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
         let grants = self.grants.iter();
         let mut reaching =

@@ -382,11 +382,11 @@ impl Definition {
         }
         // The journal applies the repeat rule that the call states, so that rule must match the definition. The one
         // exception: below feature level 11, a call cannot state that it is repeatable, so it may state no rule.
-        let stated = call.repeat_rule();
-        if stated != self.repeat_rule() && !(self.repeatable && stated == RepeatRule::Unstated) {
+        let stated = &call.repeat_rule;
+        if *stated != self.repeat_rule() && !(self.repeatable && *stated == RepeatRule::Unstated) {
             return Err("the call has another rule about repeats than the definition".to_owned());
         }
-        let frozen = || call.given_arguments().map(|it| (it.name.as_str(), it.value.as_str()));
+        let frozen = || call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str()));
         let values = self.values(frozen())?;
         if !values.iter().map(|(name, it)| (name.as_str(), it.as_str())).eq(frozen()) {
             return Err("the call leaves out an argument, or writes it in another form".to_owned());
@@ -454,12 +454,12 @@ mod tests {
     fn refuses_a_frozen_call_that_the_effector_would_not_have_staged() {
         let argument = |(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) };
         let input = CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 10 };
-        let call = CallV1 {
-            action: "publish".parse().unwrap(),
-            definition_digest: Digest::ZERO,
-            arguments: [("tag", "next"), ("version", "1")].map(argument).into(),
-            inputs: vec![input],
-        };
+        let call = CallV1::new(
+            "publish".parse().unwrap(),
+            Digest::ZERO,
+            [("tag", "next"), ("version", "1")].map(argument).into(),
+            vec![input],
+        );
         let publish = definition(PUBLISH);
         assert_eq!(publish.check_call("calls/npm/app", &call), Ok(()));
         // A grant may name that other resource.
@@ -489,12 +489,8 @@ mod tests {
             identified_by: names.iter().map(ToString::to_string).collect(),
         };
         let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("7") };
-        let call = CallV1 {
-            action: "refund".parse().unwrap(),
-            definition_digest: Digest::ZERO,
-            arguments: ["note", "order"].map(argument).into(),
-            inputs: Vec::new(),
-        };
+        let call =
+            CallV1::new("refund".parse().unwrap(), Digest::ZERO, ["note", "order"].map(argument).into(), Vec::new());
         let rules = [
             once(7_200, &["order"]),
             once(1, &["order"]),

@@ -162,9 +162,8 @@ impl Host {
         let values = definition.values(given.iter().map(|it| (it.name.as_str(), it.text.as_str()))).map_err(invalid)?;
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
         let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 { name: Text::lossy(&name), value });
-        let call = CallV1 { action: name, definition_digest: action.digest(), arguments: arguments.collect(), inputs };
-        let asks_for_second_run = false;
-        let call = call.with_repeats(&definition.repeat_rule(), asks_for_second_run);
+        let call = CallV1::new(name, action.digest(), arguments.collect(), inputs);
+        let call = CallV1 { repeat_rule: definition.repeat_rule(), ..call };
         Ok(v1::StageResponse { call: call.to_canonical(), path: definition.resource.clone() })
     }
 }

@@ -228,7 +228,7 @@ impl Host {
         let mut workplace =
             self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(log_and_hide)?;
         workplace.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
-        for argument in call.given_arguments() {
+        for argument in call.arguments.iter() {
             workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
         }
         if workplace.definition.release().is_some() {

@@ -463,7 +463,7 @@ fn a_root_key_stays_replaced_if_its_act_was_lost() {
 
 fn kernel() -> crate::records::SafetyKernelV1 {
     crate::records::SafetyKernelV1 {
-        kernel_id: name("kernel"),
+        kernel_id: name("kernel").into(),
         verifier_binary_digest: Digest::ZERO,
         canonicalization_version: 1,
         pinned_external_root_key: SigningKey::from_seed(ROOT).public_key(),

@@ -6,6 +6,7 @@ use super::action::{ActionPayload, ExternalResource, SwapPayload};
 use super::admission::RepositoryV1;
 use super::base::Text;
 use super::governance::ConstitutionV1;
+use super::repeats::RepeatRule;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::Name;
@@ -19,22 +20,20 @@ pub const EFFECTOR_SCHEME: &str = "effector://";
 pub const CALLS: &str = "calls/";
 
 /// One call of an effector's action.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct CallV1 {
     /// The action's name at the effector.
-    #[n(0)]
     pub action: Name,
     /// Digest of the action's definition.
-    #[n(1)]
     pub definition_digest: Digest,
-    /// The arguments, ascending by name. From feature level 11 on, names that begin with `!` say how the journal treats
-    /// repeats.
-    #[n(2)]
+    /// The arguments, ascending by name.
     pub arguments: Vec<CallArgumentV1>,
     /// The input files, ascending by name.
-    #[n(3)]
     pub inputs: Vec<CallInputV1>,
+    /// A copy of the definition's rule about repeats. Only the effector can compare it with the definition.
+    pub repeat_rule: RepeatRule,
+    /// Whether the proposer asks for a second run.
+    pub is_again: bool,
 }
 
 /// An argument of a call. The journal keeps it for ever.
@@ -95,6 +94,29 @@ pub fn is_parameter_name(name: &str) -> bool {
 }
 
 impl CallV1 {
+    /// A first call that states no rule about repeats.
+    pub fn new(
+        action: Name,
+        definition_digest: Digest,
+        arguments: Vec<CallArgumentV1>,
+        inputs: Vec<CallInputV1>,
+    ) -> CallV1 {
+        CallV1 { action, definition_digest, arguments, inputs, repeat_rule: RepeatRule::Unstated, is_again: false }
+    }
+
+    /// Whether the arguments and the inputs have valid names, in strictly ascending order, and the rule about repeats
+    /// is valid.
+    pub fn is_valid(&self) -> bool {
+        let are_valid = |names: Vec<&str>| {
+            names.len() <= CALL_PARAMETERS_MAX
+                && names.is_sorted_by(|a, b| a < b)
+                && names.into_iter().all(is_parameter_name)
+        };
+        self.repeat_rule.fits(self)
+            && are_valid(self.arguments.iter().map(|it| it.name.as_str()).collect())
+            && are_valid(self.inputs.iter().map(|it| it.name.as_str()).collect())
+    }
+
     /// The value of an argument.
     pub fn argument(&self, name: &str) -> Option<&str> {
         let found = self.arguments.iter().find(|it| it.name.as_str() == name);
@@ -115,21 +137,12 @@ impl CallPayload {
         CallPayload { swap: SwapPayload { resource, old, new }, call }
     }
 
-    /// Whether the payload is well-formed. The resource's path must begin with `calls/`, and the new head must follow
-    /// from the call. The `!` arguments about repeats must be valid. The other arguments and the inputs must have valid
-    /// names, in strictly ascending order.
+    /// Whether the payload is well-formed. The resource's path must begin with `calls/`, the new head must follow from
+    /// the call, and the call must be valid.
     pub fn is_valid(&self) -> bool {
-        let are_valid = |names: Vec<&str>| {
-            names.len() <= CALL_PARAMETERS_MAX
-                && names.is_sorted_by(|a, b| a < b)
-                && names.into_iter().all(is_parameter_name)
-        };
-        let call = &self.call;
         self.swap.resource.path.as_str().starts_with(CALLS)
-            && self.swap.new == call.head_after(&self.swap.old)
-            && call.has_valid_marks()
-            && are_valid(call.given_arguments().map(|it| it.name.as_str()).collect())
-            && are_valid(call.inputs.iter().map(|it| it.name.as_str()).collect())
+            && self.swap.new == self.call.head_after(&self.swap.old)
+            && self.call.is_valid()
     }
 }
 

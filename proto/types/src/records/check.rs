@@ -25,36 +25,26 @@ use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_
 use crate::pattern::Pattern;
 
 /// A check that every landing on some refs must pass. It is a part of the constitution.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct CheckV1 {
     /// The repository.
-    #[n(0)]
     pub repository: Name,
     /// Name of the check, unique in the repository.
-    #[n(1)]
     pub name: Name,
     /// Prefixes of the full names of the refs on which a landing needs the check.
-    #[n(2)]
     pub ref_prefixes: Vec<Text>,
     /// The command, for `/bin/sh`.
-    #[n(3)]
     pub command: Text,
     /// How long the command may run.
-    #[n(4)]
     pub time_limit_seconds: u64,
     /// The runners whose receipts count.
-    #[n(5)]
     pub runners: Vec<SubjectId>,
     /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes
     /// such a file.
-    /// From feature level 11 on, the list can end with the check's options, in this order: `/protection=WORD`,
-    /// `/tries=NUMBER` and `/checkout=overlay`.
-    #[n(6)]
     pub defining_paths: Vec<Text>,
-    /// Its setup and its tests. Not encoded if empty, as in every check below feature level 10.
-    #[n(7)]
-    #[cbor(skip_if = "CheckTermsV1::is_empty")]
+    /// Its protection, its tries and its kind of checkout.
+    pub options: CheckOptions,
+    /// Its setup and its tests.
     pub terms: CheckTermsV1,
 }
 
@@ -156,10 +146,9 @@ pub enum BadCheck {
     /// `setup_hosts`, without `setup_optional`.
     #[error("it lists hosts for a setup, but has no setup")]
     SetupHosts,
-    /// The options among `defining_paths`.
+    /// `options`.
     #[error(
-        "its paths can end with /protection=scripts or /protection=report, then with /tries=1 to /tries={CHECK_TRIES_MAX}, \
-         and then with /checkout=overlay; if the forge's CI runs it, it can have only tries"
+        "it can have 1 to {CHECK_TRIES_MAX} tries; if the forge's CI runs it, it can have no protection and no overlay"
     )]
     Options,
 }
@@ -179,7 +168,7 @@ impl CheckV1 {
     /// The first of `paths` that is a defining path, or lies in a folder that is one. Letter case is ignored, because
     /// some programs and file systems ignore it.
     pub fn first_defining<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let is_defining = path_matcher(&self.defining_patterns());
+        let is_defining = path_matcher(&self.defining_paths);
         paths.into_iter().find(|it| is_defining(it))
     }
 
@@ -201,7 +190,7 @@ impl CheckV1 {
             Err(BadCheck::TimeLimit)
         } else if !is_bounded(self.runners.len()) {
             Err(BadCheck::Runners)
-        } else if ![&self.defining_patterns(), &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
+        } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
             Err(BadCheck::Paths)
         } else if !self.has_valid_options() {
             Err(BadCheck::Options)
@@ -214,14 +203,12 @@ impl CheckV1 {
         }
     }
 
-    /// Whether the options are the last entries of `defining_paths`, exactly as `CheckOptions::entries` writes them,
-    /// and the tries are within their limit. A check that the forge's CI runs may have no option that needs a sandbox.
+    /// Whether the tries are within their limit. A check that the forge's CI runs may have no option that needs a
+    /// sandbox.
     fn has_valid_options(&self) -> bool {
-        let options = self.options();
-        let needs_sandbox = options.protection != TestProtection::Paths || options.allows_overlay;
-        let written = self.defining_paths.iter().map(Text::as_str).skip_while(|it| !CheckOptions::is_entry(it));
-        written.eq(options.entries())
-            && options.tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
+        let CheckOptions { protection, tries, allows_overlay } = self.options;
+        let needs_sandbox = protection != TestProtection::Paths || allows_overlay;
+        tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
             && (!needs_sandbox || self.terms.ci_optional.is_none())
     }
 }
@@ -380,6 +367,7 @@ mod tests {
             time_limit_seconds: 60,
             runners: vec!["runner".parse().expect("a name")],
             defining_paths: paths.iter().map(|it| Text::lossy(it)).collect(),
+            options: CheckOptions::NONE,
             terms: CheckTermsV1::default(),
         }
     }
@@ -403,7 +391,6 @@ mod tests {
         let (name, folder) = (|| Text::lossy("test.yml"), ".github/workflows");
         for (ci, path, expected) in [
             (ForgeCiV1::GithubWorkflow(name()), folder, None),
-            (ForgeCiV1::GithubWorkflow(name()), "/checkout=overlay", Some(BadCheck::Options)),
             (ForgeCiV1::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
             (ForgeCiV1::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
             (ForgeCiV1::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
@@ -455,15 +442,11 @@ mod tests {
         assert_eq!(fault(|it| it.terms.setup_optional = Some(Text::lossy(""))), Some(BadCheck::Setup));
         assert_eq!(fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]), Some(BadCheck::Paths));
         assert_eq!(fault(|it| it.defining_paths = vec![Text::lossy("./a")]), Some(BadCheck::Paths));
-    }
-
-    #[test]
-    fn options_end_the_defining_paths_in_one_spelling_and_match_no_path() {
-        let valid = check(&["a", "/protection=report", "/tries=5", "/checkout=overlay"]);
-        assert_eq!(check(&["/checkout=overlay", "/tries=2"]).validate(), Err(BadCheck::Options));
-        assert_eq!((valid.validate(), valid.first_defining(["b"])), (Ok(()), None));
-        for paths in [&["/tries=2", "a"][..], &["/tries=0"], &["/tries=6"], &["/tries=02"], &["/protection=paths"]] {
-            assert_eq!(check(paths).validate(), Err(BadCheck::Options), "{paths:?}");
-        }
+        assert_eq!(fault(|it| it.options.tries = Some(CHECK_TRIES_MAX + 1)), Some(BadCheck::Options));
+        let overlay_in_ci = |it: &mut CheckV1| {
+            it.options.allows_overlay = true;
+            it.terms.ci_optional = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
+        };
+        assert_eq!(fault(overlay_in_ci), Some(BadCheck::Options));
     }
 }

@@ -1,8 +1,7 @@
 //! Whether an organism runs on one server, and what its root allows.
 //!
 //! The *class* says whether the parties share one server or run on separate servers. An *allowance* is a permission
-//! that only the root can give. Both belong to the safety kernel, but released records get no new members. So they are
-//! stored as *marks* in the kernel's name, separated by dots: `redlatch-kernel-1.one-server.served-passkeys`.
+//! that only the root can give. Both belong to the safety kernel.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,18 +12,11 @@ use super::base::words;
 use super::governance::SafetyKernelV1;
 use super::root::RootActV1;
 use super::roster::RosterVerifier;
-use crate::ids::Name;
 use crate::limits::{FAILURE_DOMAINS_MIN, GROUP_SIGNERS};
+use crate::stored::KernelName;
 
-/// The name of a kernel without marks.
-pub const KERNEL_NAME: &str = "redlatch-kernel-1";
 /// The failure domain that a founding on one server gives to all verifiers.
 pub const ONE_SERVER_DOMAIN: &str = "one-server";
-
-const ONE_SERVER_MARK: &str = "one-server";
-/// Marks an organism that has *grown*: it has moved from one server to separate servers. The position of the first leaf
-/// on separate servers follows this prefix.
-const GROWTH_MARK: &str = "grown-at-";
 
 words! {
     /// Whether the parties of an organism fail independently.
@@ -52,15 +44,15 @@ impl SafetyKernelV1 {
         if self.is_one_server() { OrganismClass::OneServer } else { OrganismClass::SeparateServers }
     }
 
-    /// Whether all parties share one server. The mark alone is not enough, because earlier releases accept a kernel
-    /// with any name. But they never accept a minimum of one failure domain.
+    /// Whether all parties share one server. The name alone is not enough, because levels below 11 accept a kernel with
+    /// any name. But they never accept a minimum of one failure domain.
     pub fn is_one_server(&self) -> bool {
-        self.minimum_failure_domains == 1 && self.marks().any(|it| it == ONE_SERVER_MARK)
+        self.minimum_failure_domains == 1 && self.kernel_id.says_one_server()
     }
 
     /// The position of the first leaf on separate servers, if the organism began on one server and has grown.
     pub fn grown_at(&self) -> Option<u64> {
-        self.marks().find_map(|it| it.strip_prefix(GROWTH_MARK)?.parse().ok())
+        self.kernel_id.grown_at()
     }
 
     /// Whether these verifiers could sign a decision: three of them, and on separate servers from three domains.
@@ -71,7 +63,7 @@ impl SafetyKernelV1 {
 
     /// Whether the root allows this.
     pub fn allows(&self, allowance: Allowance) -> bool {
-        self.implies(allowance) || self.marks().any(|it| it == allowance.word())
+        self.implies(allowance) || self.kernel_id.allows(allowance)
     }
 
     /// Gives or removes an allowance. On separate servers, [`Allowance::AgentsAlone`] always holds and cannot be
@@ -80,16 +72,16 @@ impl SafetyKernelV1 {
         let mut allowances = self.allowances();
         allowances.retain(|it| *it != allowance);
         allowances.extend(is_allowed.then_some(allowance));
-        self.set_marks(self.grown_at(), &allowances);
+        self.rename(self.grown_at(), &allowances);
     }
 
     /// Makes this the kernel of a founding on one server, with exactly these allowances.
     pub fn set_one_server(&mut self, allowances: &[Allowance]) {
         self.minimum_failure_domains = 1;
-        self.set_marks(None, allowances);
+        self.rename(None, allowances);
     }
 
-    /// Whether the allowance holds without a mark. On separate servers, agents can always earn the right to act alone.
+    /// Whether the allowance holds by itself. On separate servers, agents can always earn the right to act alone.
     fn implies(&self, allowance: Allowance) -> bool {
         allowance == Allowance::AgentsAlone && self.minimum_failure_domains >= FAILURE_DOMAINS_MIN
     }
@@ -98,22 +90,16 @@ impl SafetyKernelV1 {
         Allowance::ALL.iter().copied().filter(|it| self.allows(*it)).collect()
     }
 
-    fn marks(&self) -> impl Iterator<Item = &str> {
-        self.kernel_id.as_str().split('.').skip(1)
-    }
-
-    /// Rebuilds the kernel's name from its marks. The mark for one server follows from `minimum_failure_domains`, so
-    /// the caller must set that field first. An implied allowance gets no mark.
-    fn set_marks(&mut self, grown_at: Option<u64>, allowances: &[Allowance]) {
-        let mut parts = vec![KERNEL_NAME.to_owned()];
-        if self.minimum_failure_domains < FAILURE_DOMAINS_MIN {
-            parts.push(ONE_SERVER_MARK.to_owned());
+    /// Gives the kernel the name for these facts. The class follows from `minimum_failure_domains`, so the caller must
+    /// set that field first.
+    fn rename(&mut self, grown_at: Option<u64>, allowances: &[Allowance]) {
+        let given = Allowance::ALL.iter().copied().filter(|it| allowances.contains(it) && !self.implies(*it));
+        let given = Vec::from_iter(given);
+        self.kernel_id = if self.minimum_failure_domains < FAILURE_DOMAINS_MIN {
+            KernelName::of_one_server(&given)
         } else {
-            parts.extend(grown_at.map(|it| format!("{GROWTH_MARK}{it}")));
-        }
-        let marked = Allowance::ALL.iter().copied().filter(|it| allowances.contains(it) && !self.implies(*it));
-        parts.extend(marked.map(|it| it.word().to_owned()));
-        self.kernel_id = Name::new(&parts.join(".")).expect("the longest marks fit into a name");
+            KernelName::of_separate_servers(grown_at, &given)
+        };
     }
 }
 
@@ -126,6 +112,6 @@ impl RootActV1 {
         };
         let allowances = self.kernel.allowances();
         self.kernel.minimum_failure_domains = self.kernel.minimum_failure_domains.max(FAILURE_DOMAINS_MIN);
-        self.kernel.set_marks(Some(recovery.kept.size), &allowances);
+        self.kernel.rename(Some(recovery.kept.size), &allowances);
     }
 }

@@ -8,10 +8,43 @@ use minicbor::{Decode, Encode};
 
 use super::base::{ActionClass, RiskClass};
 use super::binding::CommonBindingSet;
-use super::governance::ResourceScope;
+use super::governance::{ConstitutionV1, ResourceScope};
+use super::owners::OwnerRule;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::Name;
+
+/// An entry of a constitution's policy. Clauses and owner rules share one list, whose order is a part of its digest.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum PolicyEntry {
+    /// What a policy may decide alone.
+    Clause(PolicyClauseV1),
+    /// Who must approve.
+    Owners(OwnerRule),
+}
+
+impl ConstitutionV1 {
+    /// The clauses of the policy, in their order.
+    pub fn policy_clauses(&self) -> impl Iterator<Item = &PolicyClauseV1> {
+        self.policy.iter().filter_map(PolicyEntry::clause)
+    }
+
+    /// Replaces the clauses of the policy. The owner rules stay, and follow them.
+    pub fn set_policy_clauses(&mut self, clauses: Vec<PolicyClauseV1>) {
+        self.policy.retain(|it| it.clause().is_none());
+        self.policy.splice(..0, clauses.into_iter().map(PolicyEntry::Clause));
+    }
+}
+
+impl PolicyEntry {
+    /// The clause, if the entry is one.
+    pub fn clause(&self) -> Option<&PolicyClauseV1> {
+        match self {
+            PolicyEntry::Clause(clause) => Some(clause),
+            PolicyEntry::Owners(_) => None,
+        }
+    }
+}
 
 /// One policy clause. If any of its lists is empty, the clause allows nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]

@@ -1,10 +1,6 @@
 //! The *contents* of a landing: the commits, trees and changed lines that it adds to a branch. The journal compares
 //! them with *refused work*, which a person has declined or removed from the queue, or which a stop has rolled back. If
 //! they match, persons decide the landing.
-//!
-//! Released programs build `ContentsV1`, so it cannot get new members. Its list of ancestors therefore has up to three
-//! sections, in this order: the object ids, one tagged element with the owner rules that the landing touches, and one
-//! tagged element with the changed lines.
 
 use std::fmt;
 
@@ -13,16 +9,8 @@ use minicbor::{Decode, Encode};
 use super::base::words;
 use super::owned_paths::PathRules;
 use crate::bytes::Bytes;
-use crate::codec::Canonical;
 use crate::ids::{IntentDigest, SubjectId};
 use crate::limits::{CHANGED_FILES_MAX, CHANGED_LINES_MAX};
-
-/// Marks the element of a list of ancestors that holds the changed lines. The tag is longer than any object id, so no
-/// id can be mistaken for that element.
-const LINES_TAG: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
-/// Marks the element that lists the owner rules that the landing touches. That element follows the ids, and precedes
-/// the lines.
-const OWNED_TAG: &[u8] = b"redlatch/v1/owned-paths-of-a-landing\0";
 
 /// The git objects that a landing adds to its branch. The journal cannot read git, so the proposer lists them. The gate
 /// compares the list with the repository before it moves a ref without persons.
@@ -32,72 +20,72 @@ pub struct ContentsV1 {
     /// The tree of the candidate.
     #[n(0)]
     pub tree: Bytes,
-    /// The ids of the candidate's ancestors that are new to the branch, and of their trees. `None` if the proposer
-    /// cannot list them all. From feature level 11 on, the last element can be a tag followed by an encoded
-    /// `ChangedLinesV1`. Another tagged element after the ids can list the owner rules that the landing touches.
+    /// What else the landing brings. `None` if the proposer cannot list all new ancestors.
     #[n(1)]
-    pub ancestors_optional: Option<Vec<Bytes>>,
+    pub listing_optional: Option<Listing>,
     /// The commit that the proposer has rebased to make the candidate. If the landing is declined, that commit counts
     /// as declined too.
     #[n(2)]
     pub rebased_from_optional: Option<Bytes>,
 }
 
+/// The history and the changes that a landing brings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Listing {
+    /// The candidate's ancestors that are new to the branch: each commit and then its tree, the newest commit first.
+    pub ancestors: Vec<Bytes>,
+    /// The owner rules that the landing touches. [`PathRules::listed_in`] reads them.
+    pub touched_rules_optional: Option<Bytes>,
+    /// The changed lines.
+    pub lines_optional: Option<ChangedLinesV1>,
+}
+
 impl ContentsV1 {
     /// The most ancestors that a proposal lists. Each ancestor takes two ids: its commit and its tree.
     pub const ANCESTORS_MAX: usize = 256;
 
-    /// Whether these stated contents have the same tree as `actual`, and list every element of its ancestors. Returns
-    /// `false` if either side lacks the list of ancestors.
+    /// Contents that list only these ancestors, or nothing if the ancestors are unknown.
+    pub fn new(tree: Bytes, ancestors: Option<Vec<Bytes>>) -> ContentsV1 {
+        let listing_optional = ancestors.map(|ancestors| Listing { ancestors, ..Listing::default() });
+        ContentsV1 { tree, listing_optional, rebased_from_optional: None }
+    }
+
+    /// Whether these stated contents have the same tree as `actual`, and list all its ancestors. Returns `false` if
+    /// either side lacks the list of ancestors.
     pub fn covers(&self, actual: &ContentsV1) -> bool {
-        let lists = self.ancestors_optional.as_ref().zip(actual.ancestors_optional.as_ref());
+        let lists = self.ancestors().zip(actual.ancestors());
         self.tree == actual.tree && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
     }
 
-    /// The ids of the listed ancestors, without the tagged elements: each commit and then its tree, the newest commit
-    /// first.
-    pub fn ancestor_ids(&self) -> Option<&[Bytes]> {
-        let listed = self.without_lines()?;
-        listed.get(..listed.len() - usize::from(self.owned_list().is_some()))
+    /// The listed ancestors.
+    pub fn ancestors(&self) -> Option<&[Bytes]> {
+        Some(&self.listing_optional.as_ref()?.ancestors)
     }
 
-    /// The encoded list of the owner rules that the landing touches, if there is such a list. [`PathRules::listed_in`]
-    /// reads it.
-    pub fn owned_list(&self) -> Option<&[u8]> {
-        self.without_lines()?.last()?.0.strip_prefix(OWNED_TAG)
+    /// The listed owner rules.
+    pub fn touched_rules(&self) -> Option<&Bytes> {
+        self.listing_optional.as_ref()?.touched_rules_optional.as_ref()
     }
 
-    /// Adds the list of the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
+    /// The listed lines.
+    pub fn lines(&self) -> Option<&ChangedLinesV1> {
+        self.listing_optional.as_ref()?.lines_optional.as_ref()
+    }
+
+    /// Lists the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
     #[must_use]
     pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> ContentsV1 {
-        let id_count = self.ancestor_ids().unwrap_or_default().len();
-        if let Some(ancestors) = &mut self.ancestors_optional {
-            ancestors.insert(id_count, Bytes([OWNED_TAG, &rules.list(changed)].concat()));
+        if let Some(listing) = &mut self.listing_optional {
+            listing.touched_rules_optional = Some(Bytes(rules.list(changed)));
         }
         self
     }
 
-    /// The list of ancestors, without the element that holds the changed lines.
-    fn without_lines(&self) -> Option<&[Bytes]> {
-        let listed = self.ancestors_optional.as_deref()?;
-        Some(match listed.split_last() {
-            Some((last, ids)) if last.0.starts_with(LINES_TAG) => ids,
-            _ => listed,
-        })
-    }
-
-    /// The changed lines. `None` if the list lacks them, or if they are malformed.
-    pub fn lines(&self) -> Option<ChangedLinesV1> {
-        let encoded = self.ancestors_optional.as_ref()?.last()?.0.strip_prefix(LINES_TAG)?;
-        ChangedLinesV1::from_canonical(encoded).ok().filter(ChangedLinesV1::is_within_limits)
-    }
-
-    /// Adds the changed lines, if both they and the ancestors are known. They are appended to the ancestors, because
-    /// released programs build this record, and so it cannot get a new member.
+    /// Lists the changed lines. Does nothing if the ancestors are unknown.
     #[must_use]
     pub fn with_lines(mut self, lines: Option<&ChangedLinesV1>) -> ContentsV1 {
-        if let Some((ancestors, lines)) = self.ancestors_optional.as_mut().zip(lines) {
-            ancestors.push(Bytes([LINES_TAG, &lines.to_canonical()].concat()));
+        if let Some(listing) = &mut self.listing_optional {
+            listing.lines_optional = lines.cloned();
         }
         self
     }

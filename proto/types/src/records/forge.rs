@@ -14,10 +14,6 @@ use crate::bytes::Digest;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
 
-/// In `AskerV1::account`, this text separates the account's name from the digest of the requested commit message. No
-/// forge allows it in a name.
-const MESSAGE_MARK: &str = "; commit message ";
-
 /// The rules for the pull requests of one repository. They are a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
@@ -68,63 +64,29 @@ impl ConstitutionV1 {
 }
 
 /// The account that has asked for a landing by a comment or a label, as the relay has read it on the forge.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AskerV1 {
     /// The id of the account. Unlike its name, it never passes to another owner.
-    #[n(0)]
     pub account_id: u64,
-    /// Its name, for people. From feature level 11 on, the digest of the requested commit message can follow.
-    #[n(1)]
+    /// Its name, for people.
     pub account: Text,
+    /// Digest of the commit message that the account wants for its merge or squash.
+    pub message_optional: Option<Digest>,
     /// The subject in whose name the account asks.
-    #[n(2)]
     pub subject_id: SubjectId,
     /// Whether the rules name the account. Otherwise persons decide.
-    #[n(3)]
     pub is_mapped: bool,
     /// The forge's time of the comment or label.
-    #[n(4)]
     pub asked_at: u64,
     /// The forge's id of the comment or of the label's event.
-    #[n(5)]
     pub order_id: u64,
-}
-
-impl AskerV1 {
-    /// Returns a copy that also states the digest of the commit message that the account wants for its merge or squash.
-    #[must_use]
-    pub fn with_message(&self, digest: Digest) -> AskerV1 {
-        AskerV1 { account: Text::lossy(&format!("{}{MESSAGE_MARK}{digest}", self.name())), ..self.clone() }
-    }
-
-    /// The name of the account, without the digest of a message.
-    pub fn name(&self) -> &str {
-        self.name_and_message().map_or(self.account.as_str(), |(name, _)| name)
-    }
-
-    /// Describes the account for the text that persons sign. Unlike `Display`, it includes the digest of the commit
-    /// message. Its wording must never change.
-    pub fn signed_text(&self) -> String {
-        self.describe(self.account.as_str())
-    }
-
-    fn name_and_message(&self) -> Option<(&str, Digest)> {
-        let (name, digest) = self.account.as_str().rsplit_once(MESSAGE_MARK)?;
-        Some((name, digest.parse().ok()?))
-    }
-
-    fn describe(&self, name: &str) -> String {
-        let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
-        format!("forge account {} ({name}), {how} {}", self.account_id, self.subject_id)
-    }
 }
 
 impl RequestedV1 {
     /// The digest of the message that the merge or squash must have. `None` if no message was requested, or if the
     /// method is neither merge nor squash.
     pub fn message_digest(&self) -> Option<Digest> {
-        let (_, digest) = self.asker_optional.as_ref()?.name_and_message()?;
+        let digest = self.asker_optional.as_ref()?.message_optional?;
         matches!(self.method, LandingMethod::Merge | LandingMethod::Squash).then_some(digest)
     }
 }
@@ -136,8 +98,10 @@ impl SovereignActionIntentV1 {
     }
 }
 
+/// Persons sign this text, so it must never change.
 impl fmt::Display for AskerV1 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.describe(self.name()))
+        let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
+        write!(f, "forge account {} ({}), {how} {}", self.account_id, self.account, self.subject_id)
     }
 }

@@ -15,7 +15,7 @@ use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
 use super::block::BlockV1;
 use super::check::CheckV1;
 use super::class::Allowance;
-use super::clause::PolicyClauseV1;
+use super::clause::PolicyEntry;
 use super::evidence::EvidenceRuleV1;
 use super::forge::ForgeRulesV1;
 use super::human::{AttestationClass, HumanKeyV1};
@@ -26,16 +26,16 @@ use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId};
 use crate::limits::{DAY_MS, FAILURE_DOMAINS_MIN, TEAM_LEVEL};
+use crate::stored::KernelName;
 
 /// The safety kernel: minimum requirements, and pinned keys and builds. Only the offline root key
 /// can change them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SafetyKernelV1 {
-    /// Name of the kernel. Suffixes after dots say whether the organism runs on one server, and which allowances the
-    /// root has given.
+    /// Name of the kernel, with the organism's class and the root's allowances.
     #[n(0)]
-    pub kernel_id: Name,
+    pub kernel_id: KernelName,
     /// Digest of the lists of verifier builds that may run. There is one list for each seat, in the
     /// roster's order.
     #[n(1)]
@@ -144,9 +144,9 @@ pub struct ConstitutionV1 {
     /// Whether a quorum decision needs the group's signature in addition to the votes. This build always requires it.
     #[n(11)]
     pub quorum_signature_required: bool,
-    /// What a policy may decide alone, and which evidence it needs. Empty means nothing.
+    /// What a policy may decide alone, and which owners must approve what.
     #[n(12)]
-    pub policy_clauses: Vec<PolicyClauseV1>,
+    pub policy: Vec<PolicyEntry>,
     /// How many persons must approve a human decision. At least one.
     #[n(13)]
     pub human_approvals_required: u64,
@@ -237,7 +237,7 @@ impl ConstitutionV1 {
 
     /// Digest of the clauses in force.
     pub fn policy_digest(&self) -> Digest {
-        Digest::of(&self.policy_clauses.to_canonical())
+        Digest::of(&self.policy.to_canonical())
     }
 
     /// The digest that other records name.

@@ -3,6 +3,7 @@
 //! These rules hold for all records:
 //!
 //! - A record is a CBOR map with integer keys. A key never gets another meaning.
+//! - New data gets an optional member with a new key. An absent member is not encoded, so old bytes stay the same.
 //! - A record has no signature field. The signature is in the [`crate::Envelope`] around the
 //!   record. A record that the journal itself builds has no signature either: the receipt of its
 //!   leaf proves it.
@@ -121,6 +122,8 @@ pub use time::*;
 pub use transaction::*;
 pub use usage::*;
 pub use verdict::*;
+
+pub use crate::stored::{KernelName, ReplacementStatement};
 
 /// Gives each record type its name in the signed bytes. A name is never used for another type.
 macro_rules! record {

@@ -115,7 +115,8 @@ impl PathRules {
     /// The rules that a landing lists as touched. `None` if the landing has no such list, or if its list was made for
     /// other patterns.
     pub fn listed_in(&self, contents: &ContentsV1) -> Option<Vec<&OwnerRule>> {
-        let flags = contents.owned_list()?.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
+        let flags =
+            contents.touched_rules()?.0.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
         Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|((_, rule), _)| rule).collect())
     }
 

@@ -3,19 +3,15 @@
 //! ```text
 //!   persons ──OwnerRule──▶ constitution ──▶ journal ──notes of the intent──▶ the text that persons sign
 //! ```
-//!
-//! Released programs build constitutions, so a constitution cannot get a new member. Each owner rule is therefore
-//! stored as a policy clause whose name begins with `owners/`. Such a clause has no action class, so it decides
-//! nothing, and every build refuses it below feature level 11.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use super::action::{ORGANISM_REALM, ResourceRef};
 use super::base::{ActionClass, ActorKind, Text};
-use super::clause::PolicyClauseV1;
+use super::clause::PolicyEntry;
 use super::genesis::ClientIdentityV1;
-use super::governance::{ConstitutionV1, ResourceScope};
+use super::governance::ConstitutionV1;
 use super::human::HumanKeyV1;
 use super::intent::SovereignActionIntentV1;
 use super::notes::{LandingNote, NoteKind};
@@ -25,7 +21,7 @@ use crate::ids::{Name, SubjectId};
 use crate::limits::{OWNER_GROUPS_MAX, OWNER_RULES_BYTES_MAX, OWNERS_TEXT_BYTES_MAX};
 
 /// What persons own in a realm.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Owned {
     /// Every action in the repository or the effector's realm.
     Realm,
@@ -36,7 +32,7 @@ pub enum Owned {
 }
 
 /// A group of persons, and how many of them must approve.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owners {
     /// The number of approvals. It is 0 only if `persons` is empty.
     pub approvals: u64,
@@ -46,7 +42,7 @@ pub struct Owners {
 }
 
 /// One rule about owners.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct OwnerRule {
     /// The repository, or the realm of an effector.
     pub realm: Name,
@@ -141,59 +137,22 @@ impl OwnerRule {
     pub fn note(&self) -> LandingNote {
         LandingNote::new(NoteKind::Owners, &format!("{} for {}", self.owners, self.owned), None)
     }
-
-    /// Encodes the rule as a policy clause. The clause's name holds the kind of rule and the number of approvals. Its
-    /// one resource scope holds the realm and the prefix or pattern, and `required_gates` holds the persons.
-    fn clause(&self) -> PolicyClauseV1 {
-        let (kind, text) = match &self.owned {
-            Owned::Realm => ("realm", Text::default()),
-            Owned::Resources(prefix) => ("resources", prefix.clone()),
-            Owned::Paths(pattern) => ("paths", pattern.clone()),
-        };
-        PolicyClauseV1 {
-            clause_id: Name::new(&format!("owners/{kind}/{}", self.owners.approvals)).expect("a valid name"),
-            action_classes: Vec::new(),
-            risk_domains: Vec::new(),
-            resource_environment_scope: vec![ResourceScope { repository: self.realm.clone(), ref_prefix: text }],
-            required_gates: self.owners.persons.iter().map(|it| it.0.clone()).collect(),
-            runners: Vec::new(),
-        }
-    }
-}
-
-impl PolicyClauseV1 {
-    /// Decodes the owner rule that this clause stores. Returns `None` for an ordinary policy clause, and for any clause
-    /// that is not exactly the encoding of a rule.
-    pub fn owner_rule(&self) -> Option<OwnerRule> {
-        let (kind, approvals) = self.clause_id.as_str().strip_prefix("owners/")?.split_once('/')?;
-        let ResourceScope { repository, ref_prefix } = self.resource_environment_scope.first()?.clone();
-        let owned = match kind {
-            "realm" => Owned::Realm,
-            "resources" => Owned::Resources(ref_prefix),
-            "paths" => Owned::Paths(ref_prefix),
-            _ => return None,
-        };
-        let persons = self.required_gates.iter().cloned().map(SubjectId).collect();
-        let owners = Owners { approvals: approvals.parse().ok()?, persons };
-        Some(OwnerRule { realm: repository, owned, owners }).filter(|it| it.clause() == *self)
-    }
 }
 
 impl ConstitutionV1 {
     /// The rules about owners of all realms, in their order.
     pub fn owner_rules(&self) -> Vec<OwnerRule> {
-        self.policy_clauses.iter().filter_map(PolicyClauseV1::owner_rule).collect()
-    }
-
-    /// The clauses of the policy, without the rules about owners.
-    pub fn plain_clauses(&self) -> impl Iterator<Item = &PolicyClauseV1> {
-        self.policy_clauses.iter().filter(|it| it.owner_rule().is_none())
+        let rule = |entry: &PolicyEntry| match entry {
+            PolicyEntry::Owners(rule) => Some(rule.clone()),
+            PolicyEntry::Clause(_) => None,
+        };
+        self.policy.iter().filter_map(rule).collect()
     }
 
     /// Replaces the rules about owners of all realms.
     pub fn set_owner_rules(&mut self, rules: &[OwnerRule]) {
-        self.policy_clauses.retain(|it| it.owner_rule().is_none());
-        self.policy_clauses.extend(rules.iter().map(OwnerRule::clause));
+        self.policy.retain(|it| it.clause().is_some());
+        self.policy.extend(rules.iter().cloned().map(PolicyEntry::Owners));
     }
 
     /// Checks the form and the size of the rules about owners.
@@ -202,7 +161,7 @@ impl ConstitutionV1 {
     /// [`BadOwners`] with the first fault.
     pub fn check_owner_rules(&self) -> Result<(), BadOwners> {
         let rules = self.owner_rules();
-        let bytes: usize = rules.iter().map(|it| it.clause().to_canonical().len()).sum();
+        let bytes: usize = rules.iter().map(|it| PolicyEntry::Owners(it.clone()).to_canonical().len()).sum();
         let groups = BTreeSet::from_iter(rules.iter().map(|it| (&it.realm, &it.owners)));
         if bytes > OWNER_RULES_BYTES_MAX || groups.len() > OWNER_GROUPS_MAX {
             return Err(BadOwners::Size);
@@ -287,13 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn a_clause_and_a_note_keep_their_owners_whatever_the_names_are() {
+    fn a_note_keeps_its_owners_whatever_the_names_are() {
         let long = Text::lossy(&"eve, ".repeat(200));
         for owned in [Owned::Realm, Owned::Resources(long.clone()), Owned::Paths(long)] {
             let rule = rule(owned, 2, &["of", "for", "anna"]);
             assert_eq!(Owners::of_note(rule.note().text.as_str()).as_ref(), Some(&rule.owners));
-            assert_eq!(PolicyClauseV1 { action_classes: vec![ActionClass::Land], ..rule.clause() }.owner_rule(), None);
-            assert_eq!(rule.clause().owner_rule(), Some(rule));
         }
     }
 

@@ -1,10 +1,7 @@
 //! The *statement* that an act of the root contains when it replaces lost parties. It lists their old and new keys, and
 //! the *kept head*: the last head of the journal that the root knew.
 //!
-//! Released records get no new members, and earlier readers must still follow the act. So the roster stores the
-//! statement inside an existing list of digests, the actuator's `added_policies`. After the real policies comes the
-//! entry `MARK`, and then the encoded statement in pieces of 32 bytes. Every later roster keeps the statement, until
-//! the next replacement overwrites it.
+//! Every later roster keeps the statement, until the next replacement overwrites it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,13 +13,8 @@ use super::base::words;
 use super::root::{JournalHeadV1, RootActV1};
 use super::roster::{PinnedParty, RosterV1};
 use crate::bytes::{Digest, PublicKey};
-use crate::codec::Canonical;
 use crate::ids::{Name, RosterEpoch};
-
-/// The list entry that separates the policies from the statement. No policy has this digest.
-const MARK: Digest = Digest(*b"redlatch replacement statement 1");
-/// The byte that marks the end of the encoded statement. Zeros fill the rest of the last piece.
-const END: u8 = 0x80;
+use crate::stored::ReplacementStatement;
 
 words! {
     /// The role of a party in the roster.
@@ -78,41 +70,22 @@ pub struct ReplacedPartyV1 {
 }
 
 impl PinnedParty {
-    /// The digests of the policies that acts of the root have added: `added_policies` without the statement.
-    pub fn later_policies(&self) -> &[Digest] {
-        self.added_policies.split(|it| *it == MARK).next().unwrap_or_default()
-    }
-
-    /// Makes `policy` the party's only allowed policy. The added policies are removed, but a stored statement stays.
+    /// Makes `policy` the party's only allowed policy.
     pub fn pin_policy(&mut self, policy: Digest) {
         self.policy_digest = policy;
-        let count = self.later_policies().len();
-        self.added_policies.drain(..count);
+        self.added_policies.clear();
     }
 }
 
 impl RosterV1 {
     /// The statement of the latest act that has replaced parties. `None` if the roster stores no readable statement.
     pub fn replacement(&self) -> Option<ReplacementV1> {
-        // Skip the policies and `MARK`.
-        let pieces = self.actuator.added_policies.get(self.actuator.later_policies().len() + 1..)?;
-        let bytes: Vec<u8> = pieces.iter().flat_map(|it| it.0).collect();
-        let end = bytes.iter().rposition(|it| *it == END)?;
-        ReplacementV1::from_canonical(&bytes[..end]).ok()
+        self.actuator.replacement.read()
     }
 
     /// Stores a statement in place of the previous one.
     pub fn set_replacement(&mut self, replacement: &ReplacementV1) {
-        let mut bytes = replacement.to_canonical();
-        bytes.push(END);
-        let mut entries = self.actuator.later_policies().to_vec();
-        entries.push(MARK);
-        for chunk in bytes.chunks(MARK.0.len()) {
-            let mut piece = Digest::ZERO;
-            piece.0[..chunk.len()].copy_from_slice(chunk);
-            entries.push(piece);
-        }
-        self.actuator.added_policies = entries;
+        self.actuator.replacement = ReplacementStatement::new(replacement);
     }
 
     /// TLS key and address of the sentinel. `None` if only the configurations have them.

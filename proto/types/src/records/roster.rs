@@ -10,6 +10,7 @@ use super::base::words;
 use super::governance::VerifierSeat;
 use crate::bytes::{Digest, PublicKey};
 use crate::ids::{FailureDomain, Name, NodeId, RosterEpoch, VerifierId};
+use crate::stored::ReplacementStatement;
 use std::fmt;
 
 words! {
@@ -84,39 +85,38 @@ pub struct RosterVerifier {
 }
 
 /// The sentinel or the actuator. The safety kernel pins the keys and builds of both.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(map)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PinnedParty {
     /// Name in certificates.
-    #[n(0)]
     pub name: Name,
     /// The party's signing key.
-    #[n(1)]
     pub key: PublicKey,
     /// Digest of the list of builds that the party may run.
-    #[n(2)]
     pub builds_digest: Digest,
     /// Digest of the party's policy.
-    #[n(3)]
     pub policy_digest: Digest,
     /// Digests of further lists of builds that the party may run. Acts of the root added them, and
-    /// each list contains the previous one. Not encoded if empty, so that the encoding stays the
-    /// same as in builds below [`crate::limits::APPROVAL_LEVEL`].
-    #[n(4)]
-    #[cbor(skip_if = "Vec::is_empty")]
+    /// each list contains the previous one.
     pub added_builds: Vec<Digest>,
     /// Digests of further policies that the party may apply. Acts of the root added them, and each
-    /// allows more repositories than the previous one. Not encoded if empty, for the same reason.
-    /// The actuator's list can end with a [`super::ReplacementV1`].
-    #[n(5)]
-    #[cbor(skip_if = "Vec::is_empty")]
+    /// allows more repositories than the previous one.
     pub added_policies: Vec<Digest>,
+    /// The actuator holds the statement of the latest act that has replaced parties.
+    pub replacement: ReplacementStatement,
 }
 
 impl PinnedParty {
     /// A party with its first list of builds and its first policy.
     pub fn new(name: Name, key: PublicKey, builds_digest: Digest, policy_digest: Digest) -> PinnedParty {
-        PinnedParty { name, key, builds_digest, policy_digest, added_builds: Vec::new(), added_policies: Vec::new() }
+        PinnedParty {
+            name,
+            key,
+            builds_digest,
+            policy_digest,
+            added_builds: Vec::new(),
+            added_policies: Vec::new(),
+            replacement: ReplacementStatement::default(),
+        }
     }
 
     /// One digest over name, key, first list of builds and policy. The kernel, verdicts and safety
@@ -124,7 +124,7 @@ impl PinnedParty {
     /// stay valid.
     pub fn pin_digest(&self) -> Digest {
         use crate::codec::Canonical;
-        let pins = PinnedParty { added_builds: Vec::new(), added_policies: Vec::new(), ..self.clone() };
+        let pins = PinnedParty::new(self.name.clone(), self.key, self.builds_digest, self.policy_digest);
         Digest::of(&pins.to_canonical())
     }
 
@@ -135,7 +135,7 @@ impl PinnedParty {
 
     /// Digest of the policy that allows the most repositories.
     pub fn latest_policy(&self) -> Digest {
-        self.later_policies().last().copied().unwrap_or(self.policy_digest)
+        self.added_policies.last().copied().unwrap_or(self.policy_digest)
     }
 }
 

@@ -6,7 +6,8 @@ use std::path::Path;
 /// The names of all structs and enums that derive an encoding: records, events, commands and their parts.
 pub(super) fn encoded_types() -> BTreeSet<String> {
     let folder = Path::new("src");
-    let records = std::fs::read_dir(folder.join("records")).unwrap().map(|it| it.unwrap().path());
+    let records = ["records", "stored"].into_iter().flat_map(|it| std::fs::read_dir(folder.join(it)).unwrap());
+    let records = records.map(|it| it.unwrap().path());
     let others = ["mandate.rs", "event.rs", "event/reply.rs", "command.rs", "sign.rs"].map(|it| folder.join(it));
     let files = records.filter(|it| it.extension().is_some_and(|it| it == "rs")).chain(others);
     files.flat_map(|it| encoded_in(&std::fs::read_to_string(it).unwrap())).collect()
@@ -38,7 +39,8 @@ fn encoded_in(text: &str) -> Vec<String> {
 
 /// The name of the type whose body begins on this line.
 fn opened(code: &str, words: bool) -> Option<String> {
-    let named = code.strip_prefix("pub struct ").or_else(|| code.strip_prefix("pub enum "));
+    let starts = ["pub struct ", "pub enum ", "pub(super) struct "];
+    let named = starts.into_iter().find_map(|it| code.strip_prefix(it));
     let name = match named {
         Some(rest) => rest.strip_suffix(" {")?,
         None if words => code.strip_suffix(" {")?,

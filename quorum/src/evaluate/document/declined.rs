@@ -1,18 +1,16 @@
 //! Converts two records to JSON for the document that external evaluators read: the contents of a landing, by which
 //! the journal recognizes refused work, and the earlier decline that a landing matches.
 
-use redlatch_types::records::{ContentsV1, DeclinerV1, EarlierDeclineV1};
-use serde_json::Value;
+use redlatch_types::records::{ContentsV1, DeclinerV1, EarlierDeclineV1, Listing};
+use serde_json::{Value, json};
 
 use super::{hex, list, name, optional, text};
 
 pub(super) fn contents(it: &ContentsV1) -> Value {
-    // The list of ancestors can also carry the fingerprints of changed lines, and a list of rules about owners. Keep
-    // only the object ids, because the encoded entries would tell an evaluator nothing.
-    let ids = &ContentsV1 { ancestors_optional: it.ancestor_ids().map(<[_]>::to_vec), ..it.clone() };
-    fields!(ContentsV1 { tree: hex, ancestors_optional: optional(list(hex)), rebased_from_optional: optional(hex) })(
-        ids,
-    )
+    // The fingerprints of the lines, and the flags of the owner rules, would tell an evaluator nothing.
+    let ContentsV1 { tree, listing_optional, rebased_from_optional } = it;
+    let ancestors = optional(|it: &Listing| list(hex)(&it.ancestors))(listing_optional);
+    json!({ "tree": hex(tree), "ancestors": ancestors, "rebased_from": optional(hex)(rebased_from_optional) })
 }
 
 pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {

@@ -1,7 +1,7 @@
 //! Converts the constitution's served paths and protected refs to JSON, for the document that external evaluators read.
 
-use redlatch_types::records::{ProtectionV1, ServedPathsV1};
-use serde_json::Value;
+use redlatch_types::records::{Owned, OwnerRule, ProtectionV1, ServedPathsV1};
+use serde_json::{Value, json};
 
 use super::{list, name, number_or_flag, text};
 
@@ -11,4 +11,15 @@ pub(super) fn served(it: &ServedPathsV1) -> Value {
 
 pub(super) fn protection(it: &ProtectionV1) -> Value {
     fields!(ProtectionV1 { repository: text, ref_prefixes: list(text), allows_submodules: number_or_flag })(it)
+}
+
+pub(super) fn owner_rule(it: &OwnerRule) -> Value {
+    let OwnerRule { realm, owned, owners } = it;
+    let owned = match owned {
+        Owned::Realm => json!("realm"),
+        Owned::Resources(prefix) => json!({ "resources": text(prefix) }),
+        Owned::Paths(pattern) => json!({ "paths": text(pattern) }),
+    };
+    let persons = list(text)(&owners.persons);
+    json!({ "realm": text(realm), "owned": owned, "approvals": text(&owners.approvals), "persons": persons })
 }

@@ -29,16 +29,15 @@ pub(super) fn change(it: &ChangeApprovalV1) -> Value {
 /// Converts the account on a forge that has asked for a landing.
 fn asker(it: &AskerV1) -> Value {
     let flag = |it: &bool| json!(it);
-    // The stored `account` can end with the digest of a commit message. Show only the account's name.
-    let without_digest = AskerV1 { account: Text::lossy(it.name()), ..it.clone() };
     fields!(AskerV1 {
         account_id: text,
         account: text,
+        message_optional: optional(text),
         subject_id: text,
         is_mapped: flag,
         asked_at: time,
         order_id: text
-    })(&without_digest)
+    })(it)
 }
 
 pub(super) fn forge_rules(it: &ForgeRulesV1) -> Value {

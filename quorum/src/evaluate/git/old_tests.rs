@@ -51,7 +51,7 @@ impl Quarantine {
             Ok(Compared {
                 needs_second_run: files.needs_second_run(),
                 weakening: files.weakened().filter(|_| !check.terms.old_tests_may_change),
-                redefinition: files.redefinition(&path_matcher(&check.defining_patterns())),
+                redefinition: files.redefinition(&path_matcher(&check.defining_paths)),
             })
         };
         compared.await.map_err(|fault: GitFault| fault.to_string())

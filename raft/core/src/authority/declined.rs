@@ -74,7 +74,7 @@ impl DeclinedLanding {
         contents: Option<&ContentsV1>,
         lines: Option<&LineIndex>,
     ) -> Option<DeclineRelation> {
-        let ancestors = contents.and_then(ContentsV1::ancestor_ids).unwrap_or_default();
+        let ancestors = contents.and_then(ContentsV1::ancestors).unwrap_or_default();
         let relation = if self.objects.contains(commit) {
             DeclineRelation::Commit
         } else if contents.is_some_and(|it| self.objects.contains(&it.tree)) {
@@ -163,7 +163,7 @@ impl Declined {
     pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
-        let of_ancestors = || match contents.and_then(ContentsV1::ancestor_ids) {
+        let of_ancestors = || match contents.and_then(ContentsV1::ancestors) {
             Some(ancestors) => self.find(repository, ancestors, DeclineRelation::Ancestor),
             None => {
                 let latest = self.recent.iter().rfind(|it| it.repository == *repository);

@@ -191,7 +191,7 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
         result.notes.extend(receipt.redefinition().into_iter().chain(receipt.weakenings()));
     }
     let check = state.governance.as_ref().and_then(|it| it.requested_check(&job.request));
-    if let Some(tries) = check.and_then(|it| it.options().tries) {
+    if let Some(tries) = check.and_then(|it| it.options.tries) {
         tries::count(state, receipt, tries, &mut result);
     }
     state.checks.insert(id, CheckJob { result: Some(result), ..job });

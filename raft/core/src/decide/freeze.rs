@@ -58,7 +58,7 @@ pub(super) fn compose(
         &proposal.payload,
         governance.epoch.active_mode,
         governance.feature_level,
-        &governance.constitution.policy_clauses,
+        &governance.constitution.policy,
     )?;
     check_money(governance, &proposal.payload)?;
     // No grant applies to a forge account that the constitution maps to no subject, so persons decide.

@@ -415,7 +415,7 @@ fn lists_relying_parties(constitution: &ConstitutionV1) -> bool {
 /// Whether the roster pins further builds or policies for the sentinel or the actuator, beside their original ones.
 fn has_added_pins(roster: &RosterV1) -> bool {
     let parties = [&roster.sentinel, &roster.actuator];
-    parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty()))
+    parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty() && it.replacement.is_empty()))
 }
 
 fn names_relying_party(key: &HumanKeyV1) -> bool {

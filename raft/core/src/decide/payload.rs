@@ -10,8 +10,8 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
-    HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, ResolvePayload,
-    SubjectPayload, SwapPayload, Tier,
+    HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, RepeatRule,
+    ResolvePayload, SubjectPayload, SwapPayload, Tier,
 };
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
@@ -42,10 +42,10 @@ pub(super) fn check_payload(
         | ActionPayload::BlockArchive(swap)
         | ActionPayload::ExternalEffect(swap) => return check_swap(swap),
         ActionPayload::Call(it) => {
-            // A mark is a special argument that carries the call's rule about repeats, or asks for a second run.
-            // Earlier builds refuse a mark as an invalid argument name, so the same refusal applies below `TEAM_LEVEL`.
-            let level_allows_marks = governance.feature_level >= TEAM_LEVEL || !it.call.has_marks();
-            ensure(it.is_valid() && level_allows_marks, Refusal::UnlandableCandidate)?;
+            // Builds below `TEAM_LEVEL` refuse a call that says anything about repeats as an invalid call.
+            let mentions_repeats = it.call.repeat_rule != RepeatRule::Unstated || it.call.is_again;
+            let fits_level = governance.feature_level >= TEAM_LEVEL || !mentions_repeats;
+            ensure(it.is_valid() && fits_level, Refusal::UnlandableCandidate)?;
             return check_swap(&it.swap);
         }
         ActionPayload::ConstitutionAmend(amend) => {

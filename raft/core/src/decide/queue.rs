@@ -204,10 +204,10 @@ impl<'a> Call<'a> {
             // The build's list of touched owner rules must fit the rules in force. If those have changed during the
             // build, it is refused, and the gate builds again.
             let paths = self.governance.constitution.path_rules(&land.resource.repository);
-            ensure(contents.owned_list().is_none() || paths.listed_in(contents).is_some(), Refusal::WrongState)?;
+            ensure(contents.touched_rules().is_none() || paths.listed_in(contents).is_some(), Refusal::WrongState)?;
             // A built commit that lists its ancestors must list the requested head. Otherwise a gate could hide that
             // persons have declined that head.
-            let lists_head = *commit == land.new || contents.ancestors_optional.iter().all(|it| it.contains(&land.new));
+            let lists_head = *commit == land.new || contents.ancestors().is_none_or(|it| it.contains(&land.new));
             ensure(lists_head, Refusal::CandidateMismatch)?;
         }
         self.change(*id, QueueChange::Built(build.clone(), is_ahead))

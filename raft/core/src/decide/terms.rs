@@ -68,8 +68,8 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && spec.proposer_executor_nonvoting
         && spec.nonvoting_sentinel_id == roster.sentinel.name
         && constitution.human_approvals_required >= 1
-        && constitution.plain_clauses().count() <= POLICY_CLAUSES_MAX
-        && constitution.plain_clauses().all(clause_holds)
+        && constitution.policy_clauses().count() <= POLICY_CLAUSES_MAX
+        && constitution.policy_clauses().all(clause_holds)
         && constitution.check_owner_rules().is_ok()
         && constitution.mission_refs.len() <= SCOPES_MAX
         && constitution.reserved_resources.len() <= SCOPES_MAX

@@ -30,7 +30,7 @@ pub const REWRITTEN_COMMITS_MAX: usize = 4_096;
 /// The listed commits below a head, the newest first.
 fn commits_in(contents: &ContentsV1) -> impl Iterator<Item = &Bytes> {
     // The list has each commit and then its tree.
-    contents.ancestor_ids().unwrap_or_default().iter().step_by(2)
+    contents.ancestors().unwrap_or_default().iter().step_by(2)
 }
 
 impl Authority {

@@ -10,20 +10,29 @@ use redlatch_types::records::{
 
 use super::terms::{Term, list, term};
 
-/// The terms of one named check. The field `defining_paths` also encodes the check's options, so it is read through
-/// accessors.
+/// The terms of one named check.
 pub(super) fn check(it: &CheckV1) -> Vec<Term> {
-    let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths: _, terms } = it;
+    let CheckV1 {
+        repository,
+        name,
+        ref_prefixes,
+        command,
+        time_limit_seconds,
+        runners,
+        defining_paths,
+        options,
+        terms,
+    } = it;
     let mut shown = vec![
         term("check", format!("{name} in {repository}")),
         term("  for refs", list(ref_prefixes)),
         term("  command", command),
         term("  seconds", time_limit_seconds),
         term("  runners", list(runners)),
-        term("  defined by", list(&it.defining_patterns())),
+        term("  defined by", list(defining_paths)),
     ];
     shown.extend(check_terms(terms));
-    let CheckOptions { protection, tries, allows_overlay, .. } = it.options();
+    let CheckOptions { protection, tries, allows_overlay } = *options;
     if it.reads_sources() {
         shown.push(term("  protection", format!("{protection}: {}", protection.meaning())));
     }

@@ -1,11 +1,10 @@
 //! Renders the class and the allowances of a kernel, for the holder of the root key to read before signing.
 //!
 //! The *class* says whether all parties share one server. An *allowance* is a permission that only the root can give.
-//! Both are stored as *marks* in the kernel's name.
 
 use redlatch_types::records::{Allowance, SafetyKernelV1};
 
-/// The lines with the kernel's name, and with the meaning of its marks.
+/// The lines with the kernel's name, its class and its allowances.
 pub(super) fn terms(kernel: &SafetyKernelV1) -> Vec<(&'static str, String)> {
     let mut terms = vec![("kernel", kernel.kernel_id.to_string())];
     if kernel.is_one_server() {

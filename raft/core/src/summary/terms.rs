@@ -9,10 +9,10 @@ use std::fmt::Display;
 use redlatch_types::records::{
     ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1, ClientIdentityV1,
     ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload, ModePayload, PinnedParty,
-    PolicyClauseV1, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPartyV1,
-    ReplacedPersonsV1, ReplacementV1, RepositoryPayload, RepositoryV1, ResourceScope, RestorationPayload,
-    RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1,
-    SubjectPayload, VerifierSeat,
+    PolicyClauseV1, PolicyEntry, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload,
+    ReplacedPartyV1, ReplacedPersonsV1, ReplacementV1, RepositoryPayload, RepositoryV1, ResourceScope,
+    RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1,
+    ServedPathsV1, SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -86,7 +86,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         old_runtime_approval_digest,
         safety_kernel_digest,
         quorum_signature_required,
-        policy_clauses,
+        policy,
         human_approvals_required,
         webauthn_rp_id,
         webauthn_origins,
@@ -117,7 +117,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         term("kernel", safety_kernel_digest),
         term("group signature", yes_or_no(*quorum_signature_required)),
     ]);
-    terms.extend(policy_clauses.iter().flat_map(clause));
+    terms.extend(policy.iter().flat_map(policy_entry));
     terms.push(term("persons who must approve", human_approvals_required));
     terms.extend([term("relying party", webauthn_rp_id), term("asked at", list(webauthn_origins))]);
     terms.extend(relying_parties.iter().flat_map(relying_party));
@@ -139,9 +139,9 @@ fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> 
 }
 
 fn call(it: &CallV1) -> Vec<Term> {
-    // The action is left out, because the first lines of the summary name it. So are the *marks*, the special arguments
-    // about repeats: the definition already has the rule, and a note shows a request for a second run.
-    let CallV1 { action: _, definition_digest, arguments, inputs } = it.without_marks();
+    // The first lines of the summary name the action. The definition has the rule about repeats, and a note shows a
+    // request for a second run.
+    let CallV1 { action: _, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
     let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
     let inputs =
         inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));
@@ -192,11 +192,14 @@ fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
     terms
 }
 
-fn clause(it: &PolicyClauseV1) -> Vec<Term> {
-    // Owner rules are stored as specially marked policy clauses.
-    if let Some(rule) = it.owner_rule() {
-        return vec![term("owners of", rule)];
+fn policy_entry(it: &PolicyEntry) -> Vec<Term> {
+    match it {
+        PolicyEntry::Clause(it) => clause(it),
+        PolicyEntry::Owners(rule) => vec![term("owners of", rule)],
     }
+}
+
+fn clause(it: &PolicyClauseV1) -> Vec<Term> {
     let PolicyClauseV1 { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
         it;
     vec![
@@ -621,11 +624,11 @@ fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
 }
 
 fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {
-    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies: _ } = it;
+    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement: _ } = it;
     let mut terms = vec![term(role, name), term("  key", key), term("  builds", builds_digest)];
     terms.extend(added_builds.iter().map(|it| term("  or builds", it)));
     terms.push(term("  policy", policy_digest));
-    terms.extend(it.later_policies().iter().map(|it| term("  or policy", it)));
+    terms.extend(added_policies.iter().map(|it| term("  or policy", it)));
     terms
 }
 

@@ -5,7 +5,7 @@
 //! finds the verdict again by computing the digest of each possible verdict.
 
 use redlatch_types::Digest;
-use redlatch_types::records::{ActionPayload, CheckV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, CheckOptions, CheckV1, SovereignActionIntentV1};
 
 /// What the trial of a check has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
     let all_verdicts =
         checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses, NoTests].map(|it| (check, it)));
     // `NoTests` is recognised only for a check with options, which exist from feature level 11 on.
-    let possible = all_verdicts.filter(|(check, it)| *it != NoTests || check.has_options());
+    let possible = all_verdicts.filter(|(check, it)| *it != NoTests || check.options != CheckOptions::NONE);
     let stated = possible.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
     stated.map(|(check, it)| format!("check {} {}", check.name, it.text())).collect()
 }

@@ -184,7 +184,7 @@ pub(crate) fn persons_decide_a_second_run_and_sign_that_it_is_one() {
 #[test]
 fn without_a_rule_a_repeat_goes_on_and_only_persons_who_decide_it_read_of_it() {
     let mut world = World::new();
-    let plain = refund().without_marks();
+    let plain = call(&RepeatRule::Unstated, ["7", "1"]);
     assert_eq!(judged(&world, plain.clone()).1, "");
     run(&mut world, plain.clone());
     assert!(world.state.authority.calls.is_empty());
@@ -242,29 +242,24 @@ fn persons_decide_calls_after_a_recovery_that_may_have_lost_the_raise_of_the_lev
 }
 
 #[test]
-fn refuses_marks_with_another_spelling_or_an_unknown_name() {
+fn refuses_an_invalid_rule_and_an_unknown_mark() {
     let mut world = World::new();
-    for (index, name, value) in [
-        (0, "!identified-by", "c"),
-        (0, "!identified-by", "b,a"),
-        (0, "!identified-by", ""),
-        (0, "!again", "false"),
-        (0, "!approved", "true"),
-        (1, "!once-within", "0"),
-        (1, "!once-within", "060"),
-        (1, "!once-within", "31622401"),
-        (1, "!repeatable", "true"),
-    ] {
-        let mut changed = refund();
-        changed.arguments[index] = CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) };
-        assert_eq!(ask(&mut world, "agent", changed), Err(Refusal::UnlandableCandidate), "{name} = {value}");
+    let once = |within_seconds, names: &[&str]| {
+        let identified_by = names.iter().map(ToString::to_string).collect();
+        refund().with_repeats(&RepeatRule::Once { within_seconds, identified_by }, false)
+    };
+    let mut marked = refund();
+    marked.arguments.insert(0, CallArgumentV1 { name: Text::lossy("!approved"), value: Text::lossy("true") });
+    for call in [once(60, &["c"]), once(60, &["b", "a"]), once(60, &[""]), once(0, &[]), once(31_622_401, &[]), marked]
+    {
+        assert_eq!(ask(&mut world, "agent", call.clone()), Err(Refusal::UnlandableCandidate), "{call:?}");
     }
 }
 
 #[test]
 fn below_their_level_marks_are_invalid_names_and_the_state_remembers_nothing() {
     let mut world = World::at_level(TEAM_LEVEL - 1);
-    let plain = refund().without_marks();
+    let plain = call(&RepeatRule::Unstated, ["7", "1"]);
     for marked in [refund(), plain.with_repeats(&RepeatRule::Unstated, true)] {
         let command = world.freeze_command(AGENT, "agent", &proposal(&world, "agent", marked));
         assert_eq!(world.refused(command), Refusal::UnlandableCandidate);

@@ -128,7 +128,8 @@ pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
     let swap = |ancestor: u8| {
         move |it: &mut BuildV1| {
             let BuildResult::Commit(commit, contents, _) = &mut it.result else { unreachable!() };
-            (*commit, contents.ancestors_optional) = (object(9), Some(vec![object(ancestor)]));
+            *commit = object(9);
+            contents.listing_optional = Some(Listing { ancestors: vec![object(ancestor)], ..Listing::default() });
         }
     };
     // For a rebase, the journal only demands that the contents list the head. Runners and verifiers build it again.

@@ -21,7 +21,15 @@ pub(super) fn relayed(approvals: u32) -> World {
 pub(super) fn for_account(account_id: u64, subject: &str, is_mapped: bool) -> impl Fn(&mut LandingRequestV1) {
     move |it| {
         let (account, subject_id) = (Text::lossy("ann"), id(subject));
-        it.asker_optional = Some(AskerV1 { account_id, account, subject_id, is_mapped, asked_at: 1, order_id: 1 });
+        it.asker_optional = Some(AskerV1 {
+            account_id,
+            account,
+            message_optional: None,
+            subject_id,
+            is_mapped,
+            asked_at: 1,
+            order_id: 1,
+        });
         it.pull_request_optional = Some(PullRequestV1 { number: 1, head: it.land.new.clone() });
     }
 }

@@ -157,7 +157,7 @@ fn a_landing_needs_its_owners_and_three_verifiers_who_confirm_them() {
 #[test]
 fn no_policy_decides_where_paths_have_owners_and_verifiers_confirm_an_empty_list_too() {
     let mut world = with_paths();
-    world.make_change(world.amendment(|it| it.policy_clauses.push(landing_clause())));
+    world.make_change(world.amendment(|it| it.policy.push(PolicyEntry::Clause(landing_clause()))));
     let intent = direct(&mut world, Some("a"));
     assert_eq!(deciders(&world, intent), "HUMAN");
     alice_approves(&mut world, intent);

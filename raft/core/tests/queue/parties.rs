@@ -34,8 +34,7 @@ pub(crate) fn contents_of(commit: u8, change: u8, parent: u8) -> ContentsV1 {
     let ancestors = heads.flat_map(|it| [object(it), object(!it)]).collect();
     let file = |bit: u8| FileLinesV1 { path: bit.into(), added: vec![bit.into()], removed: Vec::new() };
     let lines = ChangedLinesV1 { files: bits().filter(|it| *it > 1).map(file).collect() };
-    ContentsV1 { tree: object(!commit), ancestors_optional: Some(ancestors), rebased_from_optional: None }
-        .with_lines(Some(&lines))
+    ContentsV1::new(object(!commit), Some(ancestors)).with_lines(Some(&lines))
 }
 
 pub(crate) fn conflict(build: &mut BuildV1) {
@@ -184,7 +183,7 @@ impl World {
         let commit = onto.0[0] + (head.0[0] - base);
         let mut contents = contents_of(commit, head.0[0] - BASE, base - BASE);
         if self.governance().feature_level < TEAM_LEVEL {
-            contents.ancestors_optional = Some(vec![head.clone()]);
+            contents = ContentsV1::new(contents.tree, Some(vec![head.clone()]));
         }
         let mut build = BuildV1 { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
         alter(&mut build);

@@ -105,7 +105,6 @@ pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
     let take_back_second = |build: &mut BuildV1| {
         if let BuildResult::Commit(_, contents, _) = &mut build.result {
             let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 4, added: Vec::new(), removed: vec![4] }] };
-            contents.ancestors_optional.as_mut().unwrap().pop();
             *contents = contents.clone().with_lines(Some(&lines));
         }
     };
@@ -138,7 +137,7 @@ fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work()
     world.carry_to(request, "build");
     let without_lines = |build: &mut BuildV1| {
         if let BuildResult::Commit(_, contents, _) = &mut build.result {
-            contents.ancestors_optional = Some(Vec::new());
+            contents.listing_optional = Some(Listing::default());
         }
     };
     world.build(request, without_lines).unwrap();
@@ -157,7 +156,7 @@ fn a_full_memory_sends_landings_to_persons_until_they_accept_the_loss() {
         let request = world.ask("agent", head - BASE);
         let added = (1_000..).take(CHANGED_LINES_MAX).collect();
         let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 0, added, removed: Vec::new() }] };
-        let contents = ContentsV1 { ancestors_optional: Some(Vec::new()), ..contents_of(head, 0, 0) };
+        let contents = ContentsV1 { listing_optional: Some(Listing::default()), ..contents_of(head, 0, 0) };
         world.send("gate", &QueueActV1::List(request, None, contents.with_lines(Some(&lines)))).unwrap();
         world.end_request("alice", request, RequestEnd::Removed).unwrap();
     }

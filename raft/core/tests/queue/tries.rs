@@ -6,8 +6,7 @@ use super::*;
 
 fn with_tries(tries: u8) -> World {
     let mut world = World::with_queue();
-    let option = Text::lossy(&format!("/tries={tries}"));
-    world.make_change(world.amendment(|it| it.checks[0].defining_paths.push(option)));
+    world.make_change(world.amendment(|it| it.checks[0].options.tries = Some(tries)));
     world
 }
 

@@ -154,8 +154,8 @@ impl Proposer {
 fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Option<ActionPayload> {
     let mode = in_force.epoch.active_mode;
     let level = in_force.feature_level;
-    let clauses = &in_force.constitution.policy_clauses;
-    let scopes = clauses.iter().flat_map(|it| &it.resource_environment_scope);
+    let clauses = &in_force.constitution.policy;
+    let scopes = in_force.constitution.policy_clauses().flat_map(|it| &it.resource_environment_scope);
     scopes.map(landing).find(|payload| {
         let action = classify(Ingress::Cli, payload, mode, level, clauses);
         action.is_ok_and(|it| it.variant == AuthorityVariant::Policy) && in_force.grant(subject, payload, now).is_some()
@@ -276,14 +276,14 @@ mod tests {
         let grant = rules.grants[0].0.clone();
         let by_clause = |rules: &InForce| landing_by_clause(rules, &grant.subject_id, 0);
         assert!(by_clause(&rules).is_none(), "there is no clause");
-        rules.constitution.policy_clauses.push(PolicyClauseV1 {
+        rules.constitution.set_policy_clauses(vec![PolicyClauseV1 {
             clause_id: "bench".parse().expect("a name"),
             action_classes: vec![ActionClass::Land],
             risk_domains: vec![RiskClass::Low],
             resource_environment_scope: grant.resource_environment_scope.clone(),
             required_gates: Vec::new(),
             runners: Vec::new(),
-        });
+        }]);
         let payload = by_clause(&rules).expect("a landing");
         assert!(payload.resource().to_string().ends_with("bench"));
         rules.grants.clear();

@@ -16,6 +16,7 @@ pub fn unit_check() -> CheckV1 {
         time_limit_seconds: 60,
         runners: vec![id("runner")],
         defining_paths: vec![Text::lossy("Makefile")],
+        options: CheckOptions::NONE,
         terms: redlatch_types::records::CheckTermsV1::default(),
     }
 }

@@ -77,7 +77,7 @@ pub fn governed_history(feature_level: u64) -> World {
     world.raise_level(feature_level);
     let boot = world.boot(VERIFIERS[0].1, 1, "first");
     world.ok(boot);
-    let change = world.amendment(|c| c.policy_clauses = vec![landing_clause()]);
+    let change = world.amendment(|c| c.set_policy_clauses(vec![landing_clause()]));
     world.make_change(change);
     resolved_effect(&mut world);
     world.make_change(enrol(new_subject("new", 60)));

@@ -181,6 +181,7 @@ impl From<NamedCheck> for Check {
             old_tests_may_change: it.tests.old_tests_may_change,
             lfs: it.lfs,
             ci,
+            ..Check::default()
         }
     }
 }

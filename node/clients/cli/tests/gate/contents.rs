@@ -31,8 +31,7 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
         if let ActionPayload::Land(land) = &mut proposal.payload {
             land.new = id(c);
         }
-        proposal.contents_optional =
-            Some(Box::new(ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }));
+        proposal.contents_optional = Some(Box::new(ContentsV1::new(tree, Some(ancestors))));
         let intent = shared.world.freeze_as("agent", &proposal).unwrap();
         shared.world.commit(intent);
         drop(shared);

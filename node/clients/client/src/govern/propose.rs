@@ -67,7 +67,7 @@ use crate::intent;
 pub use block::Block;
 pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
-pub use check::{CHECK_SECONDS, Check};
+pub use check::{CHECK_SECONDS, Check, Protects};
 pub use ci::Ci;
 pub use defining_paths::usual_paths;
 pub use evidence::{Evidence, Spec};

@@ -169,7 +169,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
         let protection =
-            |it: &CheckV1| format!("check {} in {}: {}", it.name, it.repository, it.options().protection.meaning());
+            |it: &CheckV1| format!("check {} in {}: {}", it.name, it.repository, it.options.protection.meaning());
         report.protections = in_force.constitution.checks.iter().map(protection).collect();
     }
     in_force

@@ -32,7 +32,7 @@ impl Git {
     /// Lists the tree of `commit`, and those of its ancestors that are not in the history of `base`. If this repository
     /// lacks `base`, lists all ancestors.
     ///
-    /// If the ancestors cannot all be listed, `ancestors_optional` is `None`.
+    /// If the ancestors cannot all be listed, `listing_optional` is `None`.
     pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
         self.contents_above(commit, base.as_slice())
     }
@@ -40,7 +40,7 @@ impl Git {
     /// Like [`Git::contents`], but leaves out the histories of several bases.
     fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
         let (newest, is_cut) = self.newest_contents(commit, bases)?;
-        Ok(ContentsV1 { ancestors_optional: newest.ancestors_optional.filter(|_| !is_cut), ..newest })
+        Ok(ContentsV1 { listing_optional: newest.listing_optional.filter(|_| !is_cut), ..newest })
     }
 
     /// Lists the tree of `commit` and its newest ancestors outside the histories of `bases`, at most `ANCESTORS_MAX` of
@@ -83,7 +83,7 @@ impl Git {
         // ancestors.
         let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || (has_root && self.is_shallow());
         ancestors.truncate(2 * ContentsV1::ANCESTORS_MAX);
-        Ok((ContentsV1 { tree, ancestors_optional: Some(ancestors), rebased_from_optional: None }, is_cut))
+        Ok((ContentsV1::new(tree, Some(ancestors)), is_cut))
     }
 
     /// Like [`Git::contents`], for a commit that is a rebase of `original`. The list also includes `original` and the
@@ -101,15 +101,12 @@ impl Git {
         let of_rebased = self.contents(commit, base)?;
         let of_original = self.contents_above(original, &Vec::from_iter(base.into_iter().chain(parent)))?;
         let original = Bytes(original.bytes().to_vec());
-        let lists = of_rebased.ancestors_optional.zip(of_original.ancestors_optional);
+        let lists = of_rebased.ancestors().zip(of_original.ancestors());
         let all = lists.map(|(rebased_ids, original_ids)| {
-            [rebased_ids, original_ids, vec![original.clone(), of_original.tree]].concat()
+            [rebased_ids, original_ids, &[original.clone(), of_original.tree.clone()]].concat()
         });
-        Ok(ContentsV1 {
-            tree: of_rebased.tree,
-            ancestors_optional: all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX),
-            rebased_from_optional: Some(original),
-        })
+        let all = all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX);
+        Ok(ContentsV1 { rebased_from_optional: Some(original), ..ContentsV1::new(of_rebased.tree, all) })
     }
 
     /// The changed lines from `old` to `new`. `None` for a new ref, or if the change is too large to list.
@@ -156,7 +153,7 @@ impl Git {
     ) -> Result<bool, GitError> {
         if let Some(lines) = listed.lines() {
             let old = Bytes(base.map(|it| it.bytes().to_vec()).unwrap_or_default());
-            if self.changed_lines(&old, &Bytes(commit.bytes().to_vec()))? != Some(lines) {
+            if self.changed_lines(&old, &Bytes(commit.bytes().to_vec()))?.as_ref() != Some(lines) {
                 return Ok(false);
             }
         }
@@ -182,12 +179,12 @@ mod tests {
         let contents = |commit, base| git.contents(commit, base).expect("git runs");
         let (whole, of_middle) = (contents(&tip, Some(&base)), contents(&middle, Some(&middle)));
         let expected = vec![Bytes(middle.bytes().to_vec()), of_middle.tree.clone()];
-        assert_eq!(whole.ancestors_optional, Some(expected));
-        assert_eq!(of_middle.ancestors_optional, Some(Vec::new()));
+        assert_eq!(whole.ancestors(), Some(&expected[..]));
+        assert_eq!(of_middle.ancestors(), Some(&[][..]));
 
         let rebased = git.rebased_contents(&middle, &tip, Some(&base), None).expect("git runs");
         let original = Bytes(tip.bytes().to_vec());
-        assert!(rebased.ancestors_optional.is_some_and(|it| it.contains(&original) && it.contains(&whole.tree)));
+        assert!(rebased.ancestors().is_some_and(|it| it.contains(&original) && it.contains(&whole.tree)));
         assert_eq!(rebased.rebased_from_optional, Some(original));
 
         let (unknown, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
@@ -196,7 +193,7 @@ mod tests {
         assert!(!ContentsV1 { tree: of_middle.tree, ..whole.clone() }.covers(&whole));
 
         std::fs::write(folder.path().join(".git/shallow"), format!("{middle}\n")).expect("written");
-        assert_eq!(contents(&tip, Some(&base)).ancestors_optional, None);
+        assert_eq!(contents(&tip, Some(&base)).ancestors(), None);
     }
 
     #[test]

@@ -237,7 +237,7 @@ impl ProvenJob {
             old_tests_optional: None,
         });
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
-        if check.options().tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
+        if check.options.tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
             // The journal counts the failures of such a check for each tree, so the receipt names the tree. There is no
             // tree only if the repository lacks the commit.
             let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
@@ -252,7 +252,7 @@ impl ProvenJob {
     /// Keeps the report of a passed run, because its commit may become a base. Returns the list of its tests.
     fn keep_report(&self, ran: &Ran) -> Option<Vec<u8>> {
         let check = &self.job.check;
-        let is_wanted = ran.has_passed() && check.options().protection == TestProtection::Report;
+        let is_wanted = ran.has_passed() && check.options.protection == TestProtection::Report;
         let report = ran.seen.report.as_ref().ok().filter(|_| is_wanted)?;
         self.recent.reports.insert(check, &self.job.request.land.new, report.clone());
         Some(report.to_list().into_bytes())
@@ -409,7 +409,7 @@ impl Client {
         let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
         let check = &proven.job.check;
         let base = proven.job.request.base_commit();
-        workspace.test_protection = check.options().protection;
+        workspace.test_protection = check.options.protection;
         if workspace.test_protection == TestProtection::Report
             && proven.recent.reports.get(check, base).is_none()
             && let Some(report) = self.signed_report(proven, workspace.git()).await

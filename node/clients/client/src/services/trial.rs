@@ -69,7 +69,7 @@ pub async fn run(
     let mut workspace = Workspace::for_check(check, sandbox, &attest)?;
     workspace.is_watched = Box::new(|_, _| false);
     workspace.protection = Some(protection);
-    workspace.test_protection = check.options().protection;
+    workspace.test_protection = check.options.protection;
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
     let head = format!("{branch} ({id:.12})");
     let last_line = if workspace.has_overlay { format!("\n{USED_OVERLAY}") } else { String::new() };
@@ -116,7 +116,7 @@ pub async fn run(
 
 /// How many tests have run, and what protects them.
 fn protection_text(check: &CheckV1, report: &Report) -> String {
-    let protection = check.options().protection;
+    let protection = check.options.protection;
     match protection {
         TestProtection::Report if report.names_its_tests() => {
             format!("{}; a commit that removes or skips one of these tests needs a person's approval", report.summary())
@@ -186,7 +186,7 @@ fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
 
 /// The mode and path of each source file in the output of `git ls-tree -r -z`. Tests and defining paths are left out.
 fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
-    let is_kept = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
+    let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
     // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
     let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));

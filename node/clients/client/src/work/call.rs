@@ -121,7 +121,6 @@ impl Client {
         let content = |event: &Event| {
             let Event::Frozen(digest, _, frozen, _) = event else { return None };
             let CallPayload { swap, call } = frozen.payload.call()?.clone();
-            let call = call.without_marks();
             Some((
                 *digest,
                 (frozen.proposer_subject_id.clone(), swap.resource, call.action, call.arguments, call.inputs),

@@ -133,12 +133,7 @@ pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
     let arguments =
         arguments.map(|(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(&value) });
     let inputs = manifest.files().map(|it| CallInputV1 { name: it.name.clone(), digest: it.digest, bytes: it.bytes });
-    let call = CallV1 {
-        action: manifest.terms.name.clone(),
-        definition_digest: manifest.definition_digest,
-        arguments: arguments.into(),
-        inputs: inputs.collect(),
-    };
+    let call = CallV1::new(manifest.terms.name.clone(), manifest.definition_digest, arguments.into(), inputs.collect());
     Some(CallPayload { swap: swap.clone(), call })
 }
 

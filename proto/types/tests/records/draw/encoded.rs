@@ -80,12 +80,12 @@ structs! {
     AdmissionV1 { tls_key, expires_at, enrolment, address, peer_address }
     JoiningV1 { replaces_optional }
     RepositoryV1 { name, url }
-    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
+    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
     CheckTermsV1 {
         setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts
     }
     BaseV1 { reference, head }
-    ContentsV1 { tree, ancestors_optional, rebased_from_optional }
+    ContentsV1 { tree, listing_optional, rebased_from_optional }
     ChangedLinesV1 { files }
     FileLinesV1 { path, added, removed }
     ParentV1 { request_id, commit, landed_as_optional }
@@ -101,7 +101,7 @@ structs! {
         waived_checks, base_optional, pull_request_optional, asker_optional
     }
     RequestedV1 { request_id, method, base, head, requested_at, pull_request_optional, asker_optional }
-    AskerV1 { account_id, account, subject_id, is_mapped, asked_at, order_id }
+    AskerV1 { account_id, account, message_optional, subject_id, is_mapped, asked_at, order_id }
     ForgeRulesV1 { repository, accounts, others_optional, approvals }
     OnForgeV1 { opened_optional, is_ready }
     BuildV1 { onto, result }
@@ -196,7 +196,7 @@ structs! {
     }
     EffectClaimV1 { transaction_id, marker, resource_id, effect_key }
     EffectOutcomeV1 { transaction_id, marker, claim_digest, outcome, observed_head, detail, result_optional }
-    CallV1 { action, definition_digest, arguments, inputs }
+    CallV1 { action, definition_digest, arguments, inputs, repeat_rule, is_again }
     CallArgumentV1 { name, value }
     CallInputV1 { name, digest, bytes }
     CallPayload { swap, call }
@@ -235,7 +235,7 @@ structs! {
         constitution_epoch, previous_constitution_digest, effective_at, expires_at_optional,
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
-        quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
+        quorum_signature_required, policy, human_approvals_required, webauthn_rp_id,
         webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
         evidence_optional, served_paths, change_approvals, forges
     }
@@ -335,7 +335,7 @@ structs! {
         verifier_id, identifier, failure_domain, vote_key, witness_key, builds_digest,
         policy_digest, admission_optional
     }
-    PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies }
+    PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement }
     RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator, builds }
     RedLatchReceiptV1 {
         latch_epoch, sentinel_outbox_epoch, sentinel_outbox_root_digest, red_verdict_digest,

@@ -11,6 +11,7 @@
 )]
 
 pub mod encoded;
+mod lifted;
 
 use redlatch_types::records::*;
 use redlatch_types::*;

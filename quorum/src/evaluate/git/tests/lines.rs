@@ -17,8 +17,7 @@ async fn rejects_a_commit_that_changes_other_lines_than_its_proposal_lists() {
     let git = evaluator.quarantine.git(ObjectFormat::Sha1).await.expect("a clone");
     let actual = changed_lines::between(&git, &old, &new).await.expect("git runs");
     for (listed, objections) in [(actual.expect("few lines"), 0), (ChangedLinesV1::default(), 1)] {
-        let contents =
-            ContentsV1 { tree: new.clone(), ancestors_optional: Some(Vec::new()), rebased_from_optional: None };
+        let contents = ContentsV1::new(new.clone(), Some(Vec::new()));
         let contents = Box::new(contents.with_lines(Some(&listed)));
         let case = changed_case(&old.0, &new.0, Vec::new(), |it, _| it.contents_optional = Some(contents));
         assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.len(), objections);

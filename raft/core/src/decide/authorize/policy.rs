@@ -28,8 +28,7 @@ pub(super) fn decide(
 ) -> Result<VariantDecision, Refusal> {
     let intent = &live.intent;
     let constitution = &governance.constitution;
-    let matched: Vec<&PolicyClauseV1> =
-        matching_clauses(&constitution.policy_clauses, &intent.payload, intent.risk).collect();
+    let matched: Vec<&PolicyClauseV1> = matching_clauses(&constitution.policy, &intent.payload, intent.risk).collect();
     if matched.is_empty() {
         return Err(Refusal::WrongVariant);
     }

@@ -305,7 +305,8 @@ fn empty_check() -> Result<CheckV1, Failure> {
         command: Text::lossy("echo ok"),
         time_limit_seconds: 600,
         runners: vec!["runner".parse().map_err(failed)?],
-        defining_paths: CheckOptions::NONE.with_overlay(true).entries().iter().map(|it| Text::lossy(it)).collect(),
+        defining_paths: Vec::new(),
+        options: CheckOptions::NONE.with_overlay(true),
         terms: redlatch_types::records::CheckTermsV1::default(),
     })
 }

@@ -69,7 +69,7 @@ fn ambiguous_entries(rules: &ConstitutionV1) -> BTreeSet<&Text> {
     for it in &rules.checks {
         lists.extend([&it.ref_prefixes, &it.defining_paths, &it.terms.dependency_paths, &it.terms.test_paths]);
     }
-    let scopes = rules.plain_clauses().flat_map(|it| &it.resource_environment_scope);
+    let scopes = rules.policy_clauses().flat_map(|it| &it.resource_environment_scope);
     let prefixes = scopes.chain(&rules.mission_refs).chain(&rules.reserved_resources).map(|it| &it.ref_prefix);
     lists.into_iter().flatten().chain(prefixes).filter(|it| it.as_str().contains(", ")).collect()
 }

@@ -75,7 +75,7 @@ fn has_faulty_party(upgrade: &Upgrade) -> bool {
 fn report_suggestion(check: &CheckV1) -> Option<String> {
     let CheckV1 { name, repository, terms, .. } = check;
     let command = format!("redlatch propose check {name} --repository {repository} --report");
-    let can_add_report = check.options().protection != TestProtection::Report && terms.ci_optional.is_none();
+    let can_add_report = check.options.protection != TestProtection::Report && terms.ci_optional.is_none();
     can_add_report.then(|| format!("check {name} reads no test report; if it runs tests, switch that on: {command}"))
 }
 

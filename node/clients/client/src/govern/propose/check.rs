@@ -41,10 +41,19 @@ pub struct Check {
     pub time_limit: u64,
     /// The runners whose receipts count. In a proposal, an empty list means all runners of the repository.
     pub runners: Vec<String>,
-    /// Patterns of the files and folders that define the check. The list can end with `/protection=scripts` or
-    /// `/protection=report`, then with `/tries=NUMBER`, and then with `/checkout=overlay`.
+    /// Patterns of the files and folders that define the check. The list can end with the next three keys in another
+    /// spelling, in this order: `/protection=WORD`, `/tries=NUMBER` and `/checkout=overlay`.
     #[serde(default)]
     pub paths: Vec<String>,
+    /// What the check protects besides its paths and test files: `scripts`, or also the tests in its `report`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protects>,
+    /// How often the check may run for one tree before persons decide. Without this key it is not retried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tries: Option<u8>,
+    /// Whether a runner may give the command an overlay of the checkout in place of a copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlay: bool,
     /// The command that installs the dependencies. It has the host's network only if the runner sets
     /// `sandbox.setup_network` or `sandbox.network`. Empty if the check has no setup.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -76,12 +85,22 @@ pub struct Check {
     pub ci: Option<Ci>,
 }
 
+/// What a check protects besides its paths and test files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Protects {
+    /// The scripts that it starts, the tests in Rust's source files, and its lock files.
+    Scripts,
+    /// Also each test in its report.
+    Report,
+}
+
 impl Check {
     /// Converts a record of the constitution into the form that people write.
     pub fn of(check: &CheckV1) -> Check {
         let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
         let terms = &check.terms;
-        Check {
+        let plain = Check {
             repository: check.repository.to_string(),
             name: check.name.to_string(),
             command: check.command.to_string(),
@@ -98,7 +117,11 @@ impl Check {
             old_tests_may_change: terms.old_tests_may_change,
             lfs: terms.needs_lfs,
             ci: terms.ci_optional.as_deref().map(Ci::of),
-        }
+            protection: None,
+            tries: None,
+            overlay: false,
+        };
+        plain.with_options(check.options)
     }
 
     /// The record for the constitution.
@@ -113,7 +136,6 @@ impl Check {
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| with_check_name(&flaw));
         let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| with_check_name(&fault));
         let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| with_check_name(&fault)));
-        let options = self.paths.iter().filter(|it| CheckOptions::is_entry(it));
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| with_check_name(&fault))?,
             name: self.name.parse().map_err(|fault| with_check_name(&fault))?,
@@ -121,7 +143,8 @@ impl Check {
             command: text(&self.command)?,
             time_limit_seconds: self.time_limit,
             runners: runners.collect::<Result<_, _>>()?,
-            defining_paths: [paths(&self.patterns())?, options.map(|it| Text::lossy(it)).collect()].concat(),
+            defining_paths: paths(&self.patterns())?,
+            options: self.options(),
             terms: CheckTermsV1 {
                 setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
                 dependency_paths: paths(&self.dependency_paths)?,
@@ -147,18 +170,35 @@ impl Check {
 
     /// The check's options: how it protects its tests, how many tries it gets, and whether it may run in an overlay.
     pub fn options(&self) -> CheckOptions {
-        CheckOptions::among(self.paths.iter().map(String::as_str))
+        let in_paths = CheckOptions::take_from(&mut self.paths.clone());
+        let protection = match self.protection {
+            Some(Protects::Scripts) => TestProtection::Scripts,
+            Some(Protects::Report) => TestProtection::Report,
+            None => in_paths.protection,
+        };
+        CheckOptions {
+            protection,
+            tries: self.tries.or(in_paths.tries),
+            allows_overlay: self.overlay || in_paths.allows_overlay,
+        }
     }
 
     /// The check with these options.
     #[must_use]
     pub fn with_options(self, options: CheckOptions) -> Check {
-        Check { paths: [self.patterns(), options.entries()].concat(), ..self }
+        let protection = match options.protection {
+            TestProtection::Paths => None,
+            TestProtection::Scripts => Some(Protects::Scripts),
+            TestProtection::Report => Some(Protects::Report),
+        };
+        Check { paths: self.patterns(), protection, tries: options.tries, overlay: options.allows_overlay, ..self }
     }
 
     /// The defining paths without the options.
     fn patterns(&self) -> Vec<String> {
-        self.paths.iter().filter(|it| !CheckOptions::is_entry(it)).cloned().collect()
+        let mut patterns = self.paths.clone();
+        CheckOptions::take_from(&mut patterns);
+        patterns
     }
 
     /// Fills each empty list of paths with its defaults.
@@ -233,7 +273,8 @@ impl Check {
             .texts("refs", &self.refs)
             .text("time_limit", self.time_limit)
             .texts("runners", &self.runners)
-            .texts("paths", &self.paths)
+            // A repeat must have the digest that 1.1.0 gives it, which has the options among the paths.
+            .texts("paths", &[self.patterns(), self.options().as_paths()].concat())
             .unless("setup", &self.setup, "")
             .texts("hosts", &self.hosts)
             .texts("setup_hosts", &self.setup_hosts)
@@ -288,7 +329,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
         let replaced =
             checks_in_force.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
         options.protection =
-            replaced.map_or(TestProtection::Scripts, |it| it.options().protection.max(TestProtection::Scripts));
+            replaced.map_or(TestProtection::Scripts, |it| it.options.protection.max(TestProtection::Scripts));
         check = check.with_options(options);
     }
     check.with_defaults().record().map_err(Failure::usage)

@@ -174,7 +174,7 @@ pub(super) fn edited(
 /// a definition could not be proposed.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
     let mission_refs = &constitution.mission_refs;
-    let clauses = Vec::from_iter(constitution.plain_clauses());
+    let clauses = Vec::from_iter(constitution.policy_clauses());
     let known_scopes = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
     let of_missions = parse::flaws(mission_refs, &[ActionClass::Land], known_scopes());
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
@@ -209,7 +209,7 @@ impl Edited {
             webauthn_origins: texts_of(&constitution.webauthn_origins),
             objectives_non_goals: texts_of(&constitution.objectives_non_goals),
             amendment_rules: texts_of(&constitution.amendment_rules),
-            policy_clauses: constitution.plain_clauses().map(Clause::of).collect(),
+            policy_clauses: constitution.policy_clauses().map(Clause::of).collect(),
             relying_parties: constitution.relying_parties.iter().map(RelyingParty::of).collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
             reserved_resources: scopes_of(&constitution.reserved_resources),
@@ -239,9 +239,7 @@ impl Edited {
         next.objectives_non_goals = texts(&self.objectives_non_goals)?;
         next.amendment_rules = texts(&self.amendment_rules)?;
         let clauses = self.policy_clauses.iter().map(Clause::read);
-        next.policy_clauses = clauses.collect::<Result<_, _>>()?;
-        // The rules about owners are stored among the policy clauses, but the file does not show them. Put them back.
-        next.set_owner_rules(&current.owner_rules());
+        next.set_policy_clauses(clauses.collect::<Result<_, _>>()?);
         let relying_parties = self.relying_parties.iter().map(RelyingParty::read);
         next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
         let mission_refs = self.mission_refs.iter().map(|it| parse::scope(it));
@@ -437,6 +435,7 @@ mod tests {
             time_limit_seconds: 1,
             runners: vec!["runner".parse().expect("a name")],
             defining_paths: Vec::new(),
+            options: redlatch_types::records::CheckOptions::NONE,
             terms: CheckTermsV1::default(),
         });
         let folder = tempfile::tempdir().expect("a folder");

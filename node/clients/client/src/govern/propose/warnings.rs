@@ -98,7 +98,7 @@ fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
         ..Definition::default()
     });
     let missions = constitution.mission_refs.iter().map(|it| ("mission_refs".to_owned(), it));
-    let clauses = constitution.plain_clauses().flat_map(|clause| {
+    let clauses = constitution.policy_clauses().flat_map(|clause| {
         let scopes = clause.resource_environment_scope.iter();
         scopes.map(|it| (format!("clause {}", clause.clause_id), it))
     });

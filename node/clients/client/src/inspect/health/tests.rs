@@ -29,6 +29,7 @@ impl Facts {
             time_limit_seconds: 1,
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
+            options: redlatch_types::records::CheckOptions::NONE,
             terms: redlatch_types::records::CheckTermsV1::default(),
         });
         let node =

@@ -213,7 +213,7 @@ impl<'a> Workspace<'a> {
         sandbox: &'a dyn Sandbox,
         attest: &'a Attest,
     ) -> Result<Workspace<'a>, Failure> {
-        let overlay = if check.options().allows_overlay { sandbox.with_overlay() } else { None };
+        let overlay = if check.options.allows_overlay { sandbox.with_overlay() } else { None };
         let mut workspace = Workspace::fetch_for(overlay.unwrap_or(sandbox), overlay.is_some(), attest)?;
         workspace.terms = check.terms.clone();
         Ok(workspace)

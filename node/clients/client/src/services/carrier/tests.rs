@@ -82,6 +82,7 @@ impl History {
             time_limit_seconds: 1,
             runners: Vec::new(),
             defining_paths: vec![Text::lossy("Makefile")],
+            options: redlatch_types::records::CheckOptions::NONE,
             terms: CheckTermsV1::default(),
         };
         let built = self.build(method, head, onto).await.expect("no conflict");
@@ -384,7 +385,7 @@ fn a_rename_touches_the_rules_of_both_paths() {
     let plain = it.git.contents(&it.git.named_commit("HEAD").expect("a commit").0, None).expect("git runs");
     let listed = it.git.list_owned(plain.clone(), &rules, &it.root, &new).expect("git runs");
     assert_eq!(rules.listed_in(&listed), Some(rules.with_owners().take(2).collect()));
-    assert_eq!(listed.ancestor_ids(), plain.ancestor_ids());
+    assert_eq!(listed.ancestors(), plain.ancestors());
     assert_eq!(PathRules::default().listed_in(&listed), None);
 }
 
@@ -466,15 +467,15 @@ async fn a_merge_or_squash_has_exactly_the_message_that_its_request_names() {
     let asker = AskerV1 {
         account_id: 2,
         account: Text::lossy("ann"),
+        message_optional: None,
         subject_id: "agent".parse().expect("a name"),
         is_mapped: true,
         asked_at: 1,
         order_id: 1,
     };
-    assert_eq!(asker.with_message(digest).to_string(), asker.signed_text());
+    let asker = |named| AskerV1 { message_optional: Some(named), ..asker.clone() };
     for method in [Merge, Squash] {
-        let naming =
-            |named| RequestedV1 { asker_optional: Some(asker.with_message(named)), ..it.request(method, &head) };
+        let naming = |named| RequestedV1 { asker_optional: Some(asker(named)), ..it.request(method, &head) };
         let [request, other] = [digest, Digest::of(b"other")].map(naming);
         let [rebuild, of_other] = [&request, &other].map(|request| Rebuild::new(&it.git, request, &it.root));
         let built = rebuild.with_message(stored.clone()).commit().await.expect("no conflict");

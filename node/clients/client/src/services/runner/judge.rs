@@ -98,7 +98,7 @@ impl ProvenJob {
         judged: &mut Judged,
     ) -> Result<(), Failure> {
         let check = &self.job.check;
-        if check.options().protection == TestProtection::Report {
+        if check.options.protection == TestProtection::Report {
             // If old tests may change, the commit only has to pass the base's version of them. So use the report of the
             // second run.
             let compared = match &judged.second_run {

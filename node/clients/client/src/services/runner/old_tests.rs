@@ -84,7 +84,7 @@ async fn compare_files(
         }
     }
     let mut compared =
-        Compared { redefinition: files.redefinition(&path_matcher(&check.defining_patterns())), ..Compared::default() };
+        Compared { redefinition: files.redefinition(&path_matcher(&check.defining_paths)), ..Compared::default() };
     if has_tests && !check.terms.old_tests_may_change {
         compared.weakenings = files.weakenings();
     }

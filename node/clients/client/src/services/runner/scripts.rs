@@ -53,7 +53,7 @@ fn is_program_entry(mode: &str, path: &str) -> bool {
 
 /// The only files whose reads this module looks up: changed files, tests, defining files and programs.
 pub(super) fn watched_files(check: &CheckV1, changed: &[String]) -> FileFilter {
-    let is_listed = path_matcher(&[&check.defining_patterns()[..], &check.terms.test_paths].concat());
+    let is_listed = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
     let changed = BTreeSet::from_iter(changed.iter().cloned());
     Box::new(move |mode, path| changed.contains(path) || is_program_entry(mode, path) || is_listed(path))
 }
@@ -200,7 +200,7 @@ impl Scripts<'_> {
     /// All words that could name a file, taken from the command and from the scripts and defining files that the run
     /// has read. The set has each component of a path, and also the path written as a module, like `tools.run`.
     fn named(&self, modes: &Modes, reads: Reads<'_>) -> BTreeSet<String> {
-        let is_defining = path_matcher(&self.check.defining_patterns());
+        let is_defining = path_matcher(&self.check.defining_paths);
         let callers = modes.keys().filter(|it| has_read(reads, it) && (is_program(modes, it) || is_defining(it)));
         let mut text = self.check.command.to_string();
         for caller in callers.take(CALLERS_MAX) {
@@ -237,7 +237,8 @@ mod tests {
             command: Text::lossy("make test"),
             time_limit_seconds: 60,
             runners: Vec::new(),
-            defining_paths: vec![Text::lossy("Makefile"), Text::lossy("/checkout=overlay")],
+            defining_paths: vec![Text::lossy("Makefile")],
+            options: redlatch_types::records::CheckOptions::NONE.with_overlay(true),
             terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
         };
         let is_watched = watched_files(&check, &["changed.py".to_owned()]);

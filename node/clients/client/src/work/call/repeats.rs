@@ -56,7 +56,7 @@ async fn earlier(
 ) -> Option<(IntentDigest, SovereignActionIntentV1, IntentReport)> {
     let digest = client.ask(async |left| client.nodes.earlier_call(asked, left).await).await.ok()??;
     let intent = fetch_intent(client, digest).await.ok()?;
-    if !asked.call.repeat_rule().are_same(asked, intent.payload.call()?) {
+    if !asked.call.repeat_rule.are_same(asked, intent.payload.call()?) {
         return None;
     }
     Some((digest, intent, current_report(client, digest).await.ok()?))

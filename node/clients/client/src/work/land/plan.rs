@@ -39,7 +39,7 @@ impl Caller {
     pub(super) fn variant(&self, proposal: &ProposalV1) -> Option<AuthorityVariant> {
         let mode = self.rules.epoch.active_mode;
         let payload = &proposal.payload;
-        let clauses = &self.rules.constitution.policy_clauses;
+        let clauses = &self.rules.constitution.policy;
         let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
         // Where paths have owners, persons decide in place of a policy.
         if action.variant == AuthorityVariant::Policy && self.rules.constitution.has_owned_paths(payload) {

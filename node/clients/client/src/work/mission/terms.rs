@@ -381,6 +381,7 @@ pub(super) mod tests {
             time_limit_seconds: 60,
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
+            options: redlatch_types::records::CheckOptions::NONE,
             terms: redlatch_types::records::CheckTermsV1::default(),
         }];
         let services = [

@@ -28,7 +28,7 @@ pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &S
                     (row("program", html! { @for word in &it.command { code.word { (plain(word)) } " " } }))
                     @if let Some(tool) = &it.tool { (row("its tool", html! { code { (plain(tool)) } })) }
                 }
-                @for it in call.given_arguments() { (row("argument", html! { code { (plain(&it.name)) } " = " code.word { (plain(&it.value)) } })) }
+                @for it in call.arguments.iter() { (row("argument", html! { code { (plain(&it.name)) } " = " code.word { (plain(&it.value)) } })) }
                 @for (number, it) in call.inputs.iter().enumerate() {
                     (row("input", input(it, preview.as_ref().ok().and_then(|it| it.inputs.get(number)), proposer)))
                 }

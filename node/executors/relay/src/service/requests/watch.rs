@@ -146,6 +146,7 @@ impl Watch {
         let asker = AskerV1 {
             account_id: order.account.id,
             account: Text::lossy(&order.account.name),
+            message_optional: None,
             subject_id: subject.clone(),
             is_mapped,
             asked_at: order.at,
@@ -233,7 +234,7 @@ impl Round<'_> {
             let commits = self.gated.commits_of(&change).await?;
             let squashed = (method == LandingMethod::Squash).then_some(&commits[..]);
             let message = Sources { kind: self.api.config.kind, settings, pull: answer, squashed }.message();
-            asker = asker.with_message(self.gated.store_message(&message)?);
+            asker.message_optional = Some(self.gated.store_message(&message)?);
         }
         let pull_request = PullRequestV1 { number: pull.number, head };
         let landing = ForgeLanding { asker, branch: change.resource, pull_request, method };

@@ -1,0 +1,119 @@
+//! A landing stores its touched owner rules and its changed lines as the last of its ancestors. Each of the two begins
+//! with a tag that is longer than any object id.
+
+use minicbor::{Decode, Encode};
+
+use super::Stored;
+use crate::bytes::Bytes;
+use crate::codec::Canonical;
+use crate::limits::{OWNER_RULES_BYTES_MAX, TEAM_LEVEL};
+use crate::records::{self, ChangedLinesV1};
+
+const TOUCHED_RULES: &[u8] = b"redlatch/v1/owned-paths-of-a-landing\0";
+const LINES: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
+/// A list has a digest, and one byte for each rule. A rule takes more than 16 bytes of the constitution.
+const TOUCHED_RULES_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
+
+/// The ids of a candidate's ancestors that are new to the branch, and of their trees. Two more elements can follow, in
+/// this order. The first is `redlatch/v1/owned-paths-of-a-landing`, a zero byte, the digest of the repository's patterns
+/// for owners, and a byte for each pattern that is 1 if the landing touches it. The second is
+/// `redlatch/v1/changed-lines-of-a-landing`, a zero byte, and an encoded `ChangedLinesV1`.
+#[derive(Encode, Decode)]
+#[cbor(transparent)]
+pub(super) struct Listing(#[n(0)] Vec<Bytes>);
+
+impl Stored for records::Listing {
+    type Form = Listing;
+
+    fn lift(Listing(mut ancestors): Listing) -> Self {
+        let lines_optional = take_last(&mut ancestors, LINES, |encoded| {
+            ChangedLinesV1::from_canonical(encoded).ok().filter(ChangedLinesV1::is_within_limits)
+        });
+        let touched_rules_optional = take_last(&mut ancestors, TOUCHED_RULES, |list| Some(Bytes(list.to_vec())));
+        Self { ancestors, touched_rules_optional, lines_optional }
+    }
+
+    fn lower(&self) -> Listing {
+        let touched_rules = self.touched_rules_optional.iter().map(|it| Bytes([TOUCHED_RULES, &it.0].concat()));
+        let lines = self.lines_optional.iter().map(|it| Bytes([LINES, &it.to_canonical()].concat()));
+        Listing(self.ancestors.iter().cloned().chain(touched_rules).chain(lines).collect())
+    }
+}
+
+fn take_last<T>(elements: &mut Vec<Bytes>, tag: &[u8], read: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    let value = read(elements.last()?.0.strip_prefix(tag)?)?;
+    elements.pop();
+    Some(value)
+}
+
+impl records::Listing {
+    /// The stored elements that a journal of this feature level counts and measures as object ids. A tagged element that
+    /// is malformed or too large, or that comes below level 11, is among them, and so is refused for its length.
+    pub fn elements_checked_as_ids(&self, feature_level: u64) -> Vec<Bytes> {
+        let Listing(mut elements) = self.lower();
+        if feature_level >= TEAM_LEVEL {
+            let ends_with_lines = elements.last().is_some_and(|it| it.0.starts_with(LINES));
+            let before_lines = elements.iter().rev().nth(usize::from(ends_with_lines));
+            let touched_rules = before_lines.and_then(|it| it.0.strip_prefix(TOUCHED_RULES));
+            let has_touched_rules = touched_rules.is_some_and(|it| it.len() <= TOUCHED_RULES_BYTES_MAX);
+            let has_lines = self.lines_optional.as_ref().is_some_and(ChangedLinesV1::is_within_limits);
+            elements.truncate(elements.len() - usize::from(has_touched_rules) - usize::from(has_lines));
+        }
+        elements
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::super::testing::{lifted, lists_of};
+    use super::*;
+
+    fn id() -> Bytes {
+        Bytes(vec![1; 20])
+    }
+
+    fn touched_rules(length: usize) -> Bytes {
+        Bytes([&b"redlatch/v1/owned-paths-of-a-landing\0"[..], &vec![1; length]].concat())
+    }
+
+    fn lines(encoded: &[u8]) -> Bytes {
+        Bytes([&b"redlatch/v1/changed-lines-of-a-landing\0"[..], encoded].concat())
+    }
+
+    fn no_lines() -> Bytes {
+        lines(&ChangedLinesV1::default().to_canonical())
+    }
+
+    #[test]
+    fn lifts_rules_and_lines_out_of_the_ancestors_and_older_levels_take_them_for_ids() {
+        let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), no_lines()]));
+        assert_eq!(listing.ancestors, [id()]);
+        assert_eq!(listing.touched_rules_optional, Some(Bytes(vec![1, 1])));
+        assert_eq!(listing.lines_optional, Some(ChangedLinesV1::default()));
+        assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL), [id()]);
+        assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL - 1).len(), 3);
+    }
+
+    #[test]
+    fn a_misplaced_malformed_or_large_element_is_checked_as_an_id() {
+        for elements in [
+            vec![no_lines(), id()],
+            vec![no_lines(), touched_rules(2)],
+            vec![touched_rules(2), lines(b"?")],
+            vec![touched_rules(TOUCHED_RULES_BYTES_MAX + 1), no_lines()],
+        ] {
+            let listing: records::Listing = lifted(&Listing(elements.clone()));
+            assert!(listing.elements_checked_as_ids(TEAM_LEVEL).iter().any(|it| *it != id()), "{elements:?}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_elements_keep_their_bytes(elements in lists_of(vec![id(), touched_rules(2), no_lines(), lines(b"?")])) {
+            let listing: records::Listing = lifted(&Listing(elements.clone()));
+            prop_assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL - 1), elements);
+        }
+    }
+}

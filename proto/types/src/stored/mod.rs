@@ -1,0 +1,81 @@
+//! The stored form of the records that feature level 11 has extended without new keys.
+//!
+//! That level keeps some data as *marks*: entries of an existing list, or parts of a text, that no ordinary entry looks
+//! like. Digests and signatures cover those bytes, so they stay for ever. This module is the only code that knows them.
+//!
+//! ```text
+//!   bytes ──decode──▶ stored form ──lift──▶ record with named members ──lower──▶ stored form ──encode──▶ the same bytes
+//! ```
+//!
+//! `lift` never fails, and lifts a mark only if `lower` writes exactly that mark again. Any other entry stays in the
+//! plain list, where the journal refuses it. So a refused command in an old log still decodes, and is refused as before.
+//!
+//! New data gets an optional member with a new key, and never a mark.
+
+mod asker;
+mod call;
+mod check;
+mod contents;
+mod kernel;
+mod owners;
+mod party;
+
+pub use kernel::KernelName;
+pub use party::ReplacementStatement;
+
+/// A record whose encoding is that of another type.
+trait Stored {
+    type Form;
+
+    fn lift(form: Self::Form) -> Self;
+
+    fn lower(&self) -> Self::Form;
+}
+
+/// Encodes and decodes each record through its stored form.
+macro_rules! through_stored_form {
+    ($($record:ty),*) => {$(
+        impl<C> minicbor::Encode<C> for $record {
+            fn encode<W: minicbor::encode::Write>(
+                &self,
+                encoder: &mut minicbor::Encoder<W>,
+                context: &mut C,
+            ) -> Result<(), minicbor::encode::Error<W::Error>> {
+                self.lower().encode(encoder, context)
+            }
+        }
+
+        impl<'b, C> minicbor::Decode<'b, C> for $record {
+            fn decode(decoder: &mut minicbor::Decoder<'b>, context: &mut C) -> Result<Self, minicbor::decode::Error> {
+                decoder.decode_with(context).map(Self::lift)
+            }
+        }
+    )*};
+}
+
+through_stored_form!(
+    crate::records::AskerV1,
+    crate::records::CallV1,
+    crate::records::CheckV1,
+    crate::records::Listing,
+    crate::records::PinnedParty,
+    crate::records::PolicyEntry
+);
+
+#[cfg(test)]
+mod testing {
+    use proptest::prelude::*;
+
+    use super::Stored;
+    use crate::Canonical;
+
+    /// Lists of up to five of these entries, in any order and with repeats.
+    pub(super) fn lists_of<T: Clone + std::fmt::Debug + 'static>(entries: Vec<T>) -> impl Strategy<Value = Vec<T>> {
+        proptest::collection::vec(proptest::sample::select(entries), 0..6)
+    }
+
+    /// Decodes the bytes of a stored form as its record. That fails unless the record encodes to the same bytes.
+    pub(super) fn lifted<R: Stored<Form: Canonical> + Canonical>(form: &R::Form) -> R {
+        R::from_canonical(&form.to_canonical()).expect("every stored form must keep its bytes")
+    }
+}
