@@ -92,8 +92,10 @@ pub const ONE_SERVER_LEVEL: u64 = 11;
 /// The lowest feature level at which an organism does daily work. Below it, the nodes hold that work until the level is
 /// raised. This is not a rule of the journal.
 pub const WORK_LEVEL: u64 = 11;
+/// From this feature level on, receipts and intents have their notes and their owners as values.
+pub const NOTE_LEVEL: u64 = 12;
 /// The highest feature level whose records this build can read.
-pub const LATEST_LEVEL: u64 = TEAM_LEVEL;
+pub const LATEST_LEVEL: u64 = NOTE_LEVEL;
 /// Lifetime of an admission.
 pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;
 /// Bytes of the public file in an admission.

@@ -98,7 +98,7 @@ fn ballot_count(it: &BallotCount) -> Value {
 
 #[rustfmt::skip]
 fn intent(it: &SovereignActionIntentV1) -> Value {
-    fields!(SovereignActionIntentV1 {
+    let mut written = fields!(SovereignActionIntentV1 {
         intent_canonicalization_version: text,
         issuer_subject_id: text,
         decision_subject_id: text,
@@ -146,7 +146,8 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         base_optional: optional(base),
         waived_checks: list(text),
         redefined_checks: list(text),
-        weakened_checks: |_| warnings(it),
+        marked_notes: |_| Value::Null,
+        typed_notes: |_| Value::Null,
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -154,20 +155,26 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         change_optional: optional(|it: &Box<_>| queue::change(it)),
         declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
         pull_request_optional: optional(pull_request),
-    })(it)
+    })(it);
+    written["weakened_checks"] = warnings(it);
+    without(written, &["marked_notes", "typed_notes"])
 }
 
-/// Lists the entries of `weakened_checks` that are real warnings, each with its check and its reasons.
+/// Lists the warnings among the intent's notes, each with its check and its reason.
 ///
-/// The intent also stores other notes in that list: those that name owners, and those that only record an earlier
-/// failed run of a check. They are left out, because a policy that refuses all warnings would otherwise refuse them.
+/// The notes that name owners, or only record an earlier failed run of a check, are left out. Otherwise a policy that
+/// refuses all warnings would refuse them.
 fn warnings(intent: &SovereignActionIntentV1) -> Value {
-    let entries = intent.weakened_checks.iter();
-    entries.filter(|(_, it)| it.are_weakened() && !it.names_owners(intent)).map(weakened_check).collect()
+    let warnings = intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners);
+    warnings.map(|(name, it)| json!({ "check": text(&name), "reasons": [text(&it.text)] })).collect()
 }
 
-fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {
-    json!({ "check": text(name), "reasons": it.reasons() })
+/// Removes the fields that the document shows under other names.
+fn without(mut record: Value, fields: &[&str]) -> Value {
+    if let Some(members) = record.as_object_mut() {
+        members.retain(|name, _| !fields.contains(&name.as_str()));
+    }
+    record
 }
 
 fn rollback(it: &RollbackPlan) -> Value {
@@ -298,12 +305,9 @@ fn constitution(it: &ConstitutionV1) -> Value {
         change_approvals: list(text),
         forges: list(queue::forge_rules),
     })(it);
-    if let Some(members) = written.as_object_mut() {
-        members.shift_remove("policy");
-        members.insert("policy_clauses".to_owned(), it.policy_clauses().map(clause).collect());
-        members.insert("owner_rules".to_owned(), it.owner_rules().iter().map(paths::owner_rule).collect());
-    }
-    written
+    written["policy_clauses"] = it.policy_clauses().map(clause).collect();
+    written["owner_rules"] = it.owner_rules().iter().map(paths::owner_rule).collect();
+    without(written, &["policy"])
 }
 
 fn base(it: &BaseV1) -> Value {

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, ClientIdentityV1, ConstitutionV1, KeyPayload, OldTestsV1, Owned,
-    OwnerRule, Owners, ProposalV1, ResourceRef, SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, ActorKind, AuthorityVariant, ClientIdentityV1, ConstitutionV1, KeyPayload, NoteV1, Owned, OwnerRule,
+    Owners, ProposalV1, ResourceRef, SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 
@@ -50,9 +50,8 @@ impl Authority {
     }
 }
 
-/// Returns the intent's notes about owners: one note, with its realm, for each group that must approve the proposal.
-/// Notes are stored as marked entries of the intent's list of weakened checks, which explains their type.
-pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<(Name, OldTestsV1)> {
+/// Returns the intent's notes about owners: one for each group that must approve the proposal.
+pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<NoteV1> {
     let payload = &proposal.payload;
     let mut rules = if payload.class().is_external() {
         governance.constitution.rules_owning(payload, proposal.contents_optional.as_deref())
@@ -62,7 +61,7 @@ pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &Propo
     // Several rules can name the same group in one realm. Keep only the first of them.
     let mut groups = BTreeSet::new();
     rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
-    rules.iter().map(|it| (it.realm.clone(), it.note().entry(&proposal.evidence))).collect()
+    rules.into_iter().map(NoteV1::Owners).collect()
 }
 
 /// Whether persons must decide an action even if it needs no owner's approval. There are two such cases.

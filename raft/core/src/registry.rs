@@ -106,7 +106,7 @@ pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 /// The feature level at which this build starts an organism. Its nodes serve every action of this
 /// level, from the client's call to the effect. A lower value than [`FEATURE_LEVEL`] means that the
 /// journal supports more than the services.
-pub const SERVED_LEVEL: u64 = redlatch_types::limits::TEAM_LEVEL;
+pub const SERVED_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 
 /// Whether a mode allows a variant to decide an action. If it does not, the command is refused with
 /// `wrong_variant`.

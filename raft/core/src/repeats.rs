@@ -7,9 +7,9 @@
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::limits::{CALL_MEMORY_SECONDS_MAX, CALLS_REMEMBERED_MAX, COMPENSATION_WINDOW_MS, TEAM_LEVEL};
-use redlatch_types::records::{CallPayload, LandingNote, NoteKind, OldTestsV1, ProposalV1, RepeatRule};
+use redlatch_types::records::{CallPayload, LandingNote, NoteKind, NoteV1, ProposalV1, RepeatRule};
 use redlatch_types::time::rfc3339;
-use redlatch_types::{IntentDigest, Name, Refusal};
+use redlatch_types::{IntentDigest, Refusal};
 
 pub use crate::authority::calls::{CallMemory, DoneCall};
 use crate::authority::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
@@ -83,7 +83,7 @@ pub(crate) struct Warning {
     /// Whether persons decide the call for this reason alone.
     pub(crate) needs_persons: bool,
     /// The note for the intent, if persons decide.
-    pub(crate) note: (Name, OldTestsV1),
+    pub(crate) note: NoteV1,
 }
 
 /// Refuses a call that its rule forbids, or that the memory has no room for. Returns a warning if the call is allowed
@@ -117,10 +117,10 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
         None => return Ok(None),
     };
     let text = if asks_second_run { format!("the proposer asks for a second run; {fact}") } else { fact };
-    let note = LandingNote::new(NoteKind::Repeat, &text, None).entry(&proposal.evidence);
+    let note = LandingNote::new(NoteKind::Repeat, &text, None);
     let needs_persons =
         (asks_second_run && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
-    Ok(Some(Warning { needs_persons, note: (payload.call.action.clone(), note) }))
+    Ok(Some(Warning { needs_persons, note: NoteV1::Remark(payload.call.action.clone(), note) }))
 }
 
 /// Whether the memory can take one more call, even if all unfinished ones are done first.

@@ -65,6 +65,7 @@ fn receipt(world: &mut World, land: &LandPayload, check: &CheckV1, path: &str, c
     let constitution = world.governance().constitution;
     let mut checked = CheckedV1 {
         definition_digest: check.digest(),
+        notes_optional: None,
         base_commit: land.old.clone(),
         is_redefined: false,
         traffic_optional: None,

@@ -96,6 +96,7 @@ pub(super) fn check_receipt(
         }
         it.check_optional = Some(CheckedV1 {
             definition_digest: job.check.digest(),
+            notes_optional: None,
             base_commit: job.request.base_commit().clone(),
             is_redefined: candidate == Candidate::Redefining,
             traffic_optional: None,

@@ -69,7 +69,7 @@ impl Client {
 
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add_try = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
-            let plain = receipt.iter().flat_map(result_findings).map(str::to_owned);
+            let plain = receipt.iter().flat_map(GateReceiptV1::plain_findings).map(str::to_owned);
             let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
             tries.push(CheckTry {
                 number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
@@ -149,13 +149,6 @@ impl Client {
 pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
     let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
     Some(signed.record().clone())
-}
-
-/// What a runner has found, without the [reasons for persons](reasons_for_persons).
-pub(crate) fn result_findings(receipt: &GateReceiptV1) -> impl Iterator<Item = &str> {
-    // A finding about a redefined check always ends with the same text.
-    let redefinition_end = LandingNote::redefining_finding("");
-    receipt.plain_findings().filter(move |it| !it.ends_with(redefinition_end.as_str()))
 }
 
 /// The reasons in this receipt why persons must decide the landing, even if the check has passed: the commit redefines

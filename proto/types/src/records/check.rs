@@ -13,6 +13,7 @@ use super::block::{BlockScopeV1, BlockV1};
 use super::check_options::{CheckOptions, TestProtection};
 use super::forge_ci::ForgeCiV1;
 use super::gate::GateReceiptV1;
+use super::notes::CheckNotesV1;
 use super::old_tests::OldTestsV1;
 use super::queue::RequestedV1;
 use super::refs::PullRequestV1;
@@ -344,6 +345,10 @@ pub struct CheckedV1 {
     /// a host.
     #[n(6)]
     pub traffic_optional: Option<Box<TrafficV1>>,
+    /// The runner's notes. Required from feature level 12 on, and refused below it. There the receipt's findings have
+    /// them: a weakening begins with `weakened: `, and a redefinition ends with `, so persons decide after a pass`.
+    #[n(7)]
+    pub notes_optional: Option<CheckNotesV1>,
 }
 
 impl GateReceiptV1 {

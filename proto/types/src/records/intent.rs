@@ -11,12 +11,13 @@ use super::block::BlockReceiptV1;
 use super::check::BaseV1;
 use super::declined::{ContentsV1, EarlierDeclineV1};
 use super::evidence::MeasuredV1;
-use super::old_tests::OldTestsV1;
+use super::notes::IntentNotesV1;
 use super::queue::{ChangeApprovalV1, RequestedV1, ReviewedV1};
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
+use crate::stored::MarkedNotes;
 
 /// An action with its proposer, the authority that must decide, and the state that it expects. If
 /// that state has changed, the journal refuses the action. A changed request needs a new intent.
@@ -199,17 +200,20 @@ pub struct SovereignActionIntentV1 {
     /// Present if persons decide this landing because of work that was refused earlier.
     #[n(53)]
     pub declined_optional: Option<Box<EarlierDeclineV1>>,
-    /// The named checks whose tests the landing weakens, each with its runner's statement. From feature level 11 on,
-    /// each entry is one of the intent's notes. Not encoded if empty.
+    /// The notes, below feature level 12.
     #[n(54)]
-    #[cbor(skip_if = "Vec::is_empty")]
-    pub weakened_checks: Vec<(Name, OldTestsV1)>,
+    #[cbor(skip_if = "MarkedNotes::is_empty")]
+    pub marked_notes: MarkedNotes,
     /// The signed request with which the proposer has delegated this landing to its gate.
     #[n(55)]
     pub request_optional: Option<Box<RequestedV1>>,
     /// Present if persons approve the request's change rather than one commit.
     #[n(56)]
     pub change_optional: Option<Box<ChangeApprovalV1>>,
+    /// The notes, from feature level 12 on: why persons decide, and which owners must approve.
+    #[n(57)]
+    #[cbor(skip_if = "IntentNotesV1::is_empty")]
+    pub typed_notes: IntentNotesV1,
 }
 
 impl SovereignActionIntentV1 {

@@ -123,7 +123,7 @@ pub use transaction::*;
 pub use usage::*;
 pub use verdict::*;
 
-pub use crate::stored::{KernelName, ReplacementStatement};
+pub use crate::stored::{KernelName, MarkedNotes, ReplacementStatement};
 
 /// Gives each record type its name in the signed bytes. A name is never used for another type.
 macro_rules! record {

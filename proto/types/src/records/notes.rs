@@ -2,14 +2,8 @@
 //! decide it.
 //!
 //! ```text
-//!   runner ──findings of its receipt──▶ journal ──weakened_checks of the intent──▶ the text that persons sign
+//!   runner ──CheckNotesV1 of its receipt──▶ journal ──NoteV1 of the intent──▶ the text that persons sign
 //! ```
-//!
-//! Released programs build receipts and intents, so neither can get a new member. Notes therefore reuse existing
-//! members.
-//! A runner writes a note as a finding with a fixed prefix or suffix. From feature level 11 on, the journal writes each
-//! note as one entry of the intent's `weakened_checks`. The entry's `paths_digest` then holds a *tag*: a digest that
-//! identifies the kind of note.
 
 use std::fmt;
 
@@ -19,13 +13,11 @@ use super::base::{Text, words};
 use super::gate::GateReceiptV1;
 use super::intent::SovereignActionIntentV1;
 use super::old_tests::{OldTestsV1, TestFinding};
+use super::owners::{OwnerRule, Owners};
 use crate::bytes::Digest;
 use crate::ids::Name;
-
-/// The prefix of a receipt's finding about a weakened test.
-const WEAKENED_START: &str = "weakened: ";
-/// The suffix of a receipt's finding about a changed definition of the check.
-const REDEFINED_END: &str = ", so persons decide after a pass";
+use crate::limits::NOTE_LEVEL;
+use crate::stored::MarkedNotes;
 
 words! {
     /// What a note is about.
@@ -51,7 +43,6 @@ words! {
 /// One statement about a landing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-#[non_exhaustive]
 pub struct LandingNote {
     /// The kind.
     #[n(0)]
@@ -64,18 +55,66 @@ pub struct LandingNote {
     pub log_optional: Option<Digest>,
 }
 
-impl NoteKind {
-    /// Returns the tag that marks an entry as a note of this kind, in an intent with this `evidence`.
-    ///
-    /// A runner must not be able to forge a tag, because below feature level 11 the journal copies the runner's
-    /// statement into the same list. So the tag depends on the intent's evidence, which includes the digest of the
-    /// runner's receipt.
-    /// To contain a valid tag, a receipt would have to depend on its own digest.
-    fn tag(self, evidence: &[Digest]) -> Digest {
-        let evidence = Vec::from_iter(evidence.iter().flat_map(|it| it.0));
-        Digest::of_parts(&[b"redlatch/v1/note\0", self.word().as_bytes(), b"\0", &evidence])
+/// One note of an intent.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum NoteV1 {
+    /// A statement about the named check, limit or action.
+    #[n(1)]
+    Remark(#[n(0)] Name, #[n(1)] LandingNote),
+    /// The owners in this rule must approve.
+    #[n(2)]
+    Owners(#[n(0)] OwnerRule),
+    /// What a runner has signed about the tests of the named check, in a result from below feature level 11.
+    #[n(3)]
+    OldTests(#[n(0)] Name, #[n(1)] OldTestsV1),
+}
+
+/// The notes of an intent, in the order in which persons read them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(transparent)]
+pub struct IntentNotesV1(#[n(0)] Vec<NoteV1>);
+
+/// Why a runner thinks that persons must decide a landing, although its check has passed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckNotesV1 {
+    /// How the landing changes what defines the check.
+    #[n(0)]
+    pub redefinition_optional: Option<TestFinding>,
+    /// The weakened tests, without the one that the statement about the old tests names.
+    #[n(1)]
+    pub weakenings: Vec<TestFinding>,
+}
+
+impl IntentNotesV1 {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl NoteV1 {
+    /// Whether persons decide an intent with this note.
+    pub fn is_warning(&self) -> bool {
+        match self {
+            NoteV1::Remark(_, note) => note.kind.is_warning(),
+            NoteV1::Owners(_) => true,
+            NoteV1::OldTests(_, statement) => statement.are_weakened(),
+        }
     }
 
+    fn into_statements(self) -> Vec<(Name, LandingNote)> {
+        match self {
+            NoteV1::Remark(name, note) => vec![(name, note)],
+            NoteV1::Owners(rule) => vec![(rule.realm.clone(), rule.note())],
+            NoteV1::OldTests(check, statement) => {
+                let notes = statement.change_note().into_iter().chain(statement.failure_note());
+                notes.map(|it| (check.clone(), it)).collect()
+            }
+        }
+    }
+}
+
+impl NoteKind {
     /// The label that begins the line of such a note in the text that persons sign. It must never change.
     pub fn label(self) -> &'static str {
         match self {
@@ -101,40 +140,9 @@ impl LandingNote {
         LandingNote { kind, text: TestFinding::lossy(text), log_optional }
     }
 
-    /// The finding with which a runner signs that a test is weakened.
-    pub fn weakening_finding(sentence: &str) -> Text {
-        Text::lossy(&format!("{WEAKENED_START}{sentence}"))
-    }
-
-    /// The finding with which a runner signs why a check is redefined.
-    pub fn redefining_finding(sentence: &str) -> Text {
-        Text::lossy(&format!("{sentence}{REDEFINED_END}"))
-    }
-
-    /// Encodes the note as an entry of `weakened_checks`, for an intent with this evidence. Only a warning stores its
-    /// text. A released program, which knows no tags, reads each warning as a weakened test.
-    pub fn entry(&self, evidence: &[Digest]) -> OldTestsV1 {
-        OldTestsV1 {
-            paths_digest: self.kind.tag(evidence),
-            log_digest_optional: self.log_optional,
-            failure_optional: None,
-            change_optional: self.kind.is_warning().then(|| self.text.clone()),
-        }
-    }
-
     /// The note about a try that has failed with this log.
     pub fn failed_try(log: Digest) -> LandingNote {
         LandingNote::new(NoteKind::FailedTry, "failed on the same files", Some(log))
-    }
-
-    /// Decodes an entry that `entry` has written. An entry without a text is a failed try. Returns `None` if the entry
-    /// has no tag, as below feature level 11.
-    fn of_entry(entry: &OldTestsV1, evidence: &[Digest]) -> Option<LandingNote> {
-        let kind = NoteKind::ALL.iter().copied().find(|it| it.tag(evidence) == entry.paths_digest)?;
-        match &entry.change_optional {
-            Some(text) => Some(LandingNote { kind, text: text.clone(), log_optional: entry.log_digest_optional }),
-            None => entry.log_digest_optional.map(LandingNote::failed_try),
-        }
     }
 }
 
@@ -146,11 +154,6 @@ impl fmt::Display for LandingNote {
 }
 
 impl OldTestsV1 {
-    /// Whether this entry of an intent is a note about owners, and so says nothing about a check.
-    pub fn names_owners(&self, intent: &SovereignActionIntentV1) -> bool {
-        self.paths_digest == NoteKind::Owners.tag(&intent.evidence)
-    }
-
     /// The note about a changed test, if the runner's statement reports one.
     fn change_note(&self) -> Option<LandingNote> {
         Some(LandingNote::new(NoteKind::Weakened, self.change_optional.as_ref()?.as_str(), None))
@@ -164,12 +167,29 @@ impl OldTestsV1 {
 }
 
 impl GateReceiptV1 {
+    /// Gives the receipt of a named check its notes, in the form that a journal of this feature level accepts.
+    pub fn set_notes(&mut self, notes: CheckNotesV1, feature_level: u64) {
+        match &mut self.check_optional {
+            Some(checked) if feature_level >= NOTE_LEVEL => checked.notes_optional = Some(notes),
+            Some(_) | None => self.verdict_and_findings.findings.extend(notes.as_findings()),
+        }
+    }
+
+    /// Whether the receipt has its notes in the form of feature level 12.
+    pub fn has_typed_notes(&self) -> bool {
+        self.check_optional.as_ref().is_some_and(|it| it.notes_optional.is_some())
+    }
+
+    fn notes(&self) -> CheckNotesV1 {
+        let typed = self.check_optional.as_ref().and_then(|it| it.notes_optional.clone());
+        typed.unwrap_or_else(|| CheckNotesV1::among(&self.verdict_and_findings.findings))
+    }
+
     /// All that the runner says about weakened tests, in its order. A failed run with the base's tests comes last.
     pub fn weakenings(&self) -> Vec<LandingNote> {
         let tests = self.check_optional.as_ref().and_then(|it| it.old_tests_optional.as_deref());
-        let listed =
-            self.verdict_and_findings.findings.iter().filter_map(|it| it.as_str().strip_prefix(WEAKENED_START));
-        let listed = listed.map(|it| LandingNote::new(NoteKind::Weakened, it, None));
+        let listed = self.notes().weakenings.into_iter();
+        let listed = listed.map(|text| LandingNote { kind: NoteKind::Weakened, text, log_optional: None });
         let first = tests.and_then(OldTestsV1::change_note);
         first.into_iter().chain(listed).chain(tests.and_then(OldTestsV1::failure_note)).collect()
     }
@@ -177,29 +197,37 @@ impl GateReceiptV1 {
     /// Returns the note that says how the landing changes the check's definition. Returns `None` only if the receipt is
     /// about a named check, and says that the check is not redefined.
     pub fn redefinition(&self) -> Option<LandingNote> {
-        let mut findings = self.verdict_and_findings.findings.iter().rev();
-        let cause = findings.find_map(|it| it.as_str().strip_suffix(REDEFINED_END));
-        let note = LandingNote::new(NoteKind::Redefined, cause.unwrap_or("a defining path has changed"), None);
+        let cause = self.notes().redefinition_optional;
+        let cause = cause.as_ref().map_or("a defining path has changed", TestFinding::as_str);
+        let note = LandingNote::new(NoteKind::Redefined, cause, None);
         self.check_optional.as_ref().is_none_or(|it| it.is_redefined).then_some(note)
     }
 
-    /// The findings, without those that [`GateReceiptV1::weakenings`] returns.
+    /// What the runner has found, without the notes.
     pub fn plain_findings(&self) -> impl Iterator<Item = &str> {
-        self.verdict_and_findings.findings.iter().map(Text::as_str).filter(|it| !it.starts_with(WEAKENED_START))
+        let findings = self.verdict_and_findings.findings.iter().map(Text::as_str);
+        findings.filter(|it| self.has_typed_notes() || !CheckNotesV1::is_in(it))
     }
 }
 
 impl SovereignActionIntentV1 {
-    /// Returns the intent's notes, each with a name. Depending on the kind of note, that is the name of the check, the
-    /// exceeded limit, the owners' realm or the called action.
-    pub fn notes(&self) -> Vec<(&Name, LandingNote)> {
-        let of_entry = |entry: &OldTestsV1| match LandingNote::of_entry(entry, &self.evidence) {
-            Some(note) => vec![note],
-            // An entry without a tag is a runner's statement from below feature level 11.
-            None => entry.change_note().into_iter().chain(entry.failure_note()).collect(),
-        };
-        let entries = self.weakened_checks.iter();
-        entries.flat_map(|(name, entry)| of_entry(entry).into_iter().map(move |it| (name, it))).collect()
+    /// Gives the intent its notes, in the form that a journal of this feature level writes. Set the evidence first.
+    pub fn set_notes(&mut self, notes: Vec<NoteV1>, feature_level: u64) {
+        if feature_level >= NOTE_LEVEL {
+            self.typed_notes = IntentNotesV1(notes);
+        } else {
+            self.marked_notes = MarkedNotes::lower(&notes, &self.evidence);
+        }
+    }
+
+    fn all_notes(&self) -> impl Iterator<Item = NoteV1> {
+        self.marked_notes.lift(&self.evidence).into_iter().chain(self.typed_notes.0.iter().cloned())
+    }
+
+    /// Returns the intent's notes for people, each with a name. Depending on the kind of note, that is the name of the
+    /// check, the exceeded limit, the owners' realm or the called action.
+    pub fn notes(&self) -> Vec<(Name, LandingNote)> {
+        self.all_notes().flat_map(NoteV1::into_statements).collect()
     }
 
     /// Whether the landing has a note of this kind about a check.
@@ -207,23 +235,23 @@ impl SovereignActionIntentV1 {
         self.notes().iter().any(|(name, it)| name.as_str() == check && it.kind == kind)
     }
 
-    /// Whether the journal has written the notes in the form of feature level 11.
-    pub fn has_tagged_notes(&self) -> bool {
-        self.weakened_checks.iter().any(|(_, it)| LandingNote::of_entry(it, &self.evidence).is_some())
+    /// The runners' statements about weakened tests, if the intent has no other notes, as below feature level 11.
+    pub fn only_old_tests(&self) -> Option<Vec<(Name, OldTestsV1)>> {
+        let statement = |note| match note {
+            NoteV1::OldTests(check, statement) => Some((check, statement)),
+            NoteV1::Remark(..) | NoteV1::Owners(_) => None,
+        };
+        self.all_notes().map(statement).collect()
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_entry_keeps_its_note_and_only_a_warning_reads_as_weakened() {
-        let warnings = NoteKind::ALL.iter().filter(|it| it.is_warning());
-        let warnings = warnings.map(|it| LandingNote::new(*it, "a sentence", None));
-        for note in warnings.chain([LandingNote::failed_try(Digest::of(b"log"))]) {
-            assert_eq!(note.entry(&[]).are_weakened(), note.kind.is_warning());
-            assert_eq!(LandingNote::of_entry(&note.entry(&[]), &[]), Some(note));
-        }
+    /// The groups of owners that must all approve.
+    pub fn needed_owners(&self) -> Vec<Owners> {
+        let group = |note: &NoteV1| match note {
+            NoteV1::Owners(rule) => Some(rule.owners.clone()),
+            NoteV1::Remark(..) | NoteV1::OldTests(..) => None,
+        };
+        let mut groups = self.marked_notes.owners(&self.evidence);
+        groups.extend(self.typed_notes.0.iter().filter_map(group));
+        groups
     }
 }

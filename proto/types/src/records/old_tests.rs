@@ -24,8 +24,7 @@ pub struct OldTestsV1 {
     /// What has failed in that run.
     #[n(2)]
     pub failure_optional: Option<TestFinding>,
-    /// The first old test that is removed, changed or skipped. From feature level 11 on, the receipt's findings name the
-    /// others.
+    /// The first old test that is removed, changed or skipped. The runner's notes name the others.
     #[n(3)]
     pub change_optional: Option<TestFinding>,
 }

@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use minicbor::{Decode, Encode};
+
 use super::action::{ORGANISM_REALM, ResourceRef};
 use super::base::{ActionClass, ActorKind, Text};
 use super::clause::PolicyEntry;
 use super::genesis::ClientIdentityV1;
 use super::governance::ConstitutionV1;
 use super::human::HumanKeyV1;
-use super::intent::SovereignActionIntentV1;
 use super::notes::{LandingNote, NoteKind};
 use super::owned_paths::OwnedPattern;
 use crate::codec::Canonical;
@@ -21,34 +22,44 @@ use crate::ids::{Name, SubjectId};
 use crate::limits::{OWNER_GROUPS_MAX, OWNER_RULES_BYTES_MAX, OWNERS_TEXT_BYTES_MAX};
 
 /// What persons own in a realm.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Owned {
     /// Every action in the repository or the effector's realm.
+    #[n(1)]
     Realm,
     /// The resources with this prefix, such as `calls/refunds` or `refs/tags/`.
-    Resources(Text),
+    #[n(2)]
+    Resources(#[n(0)] Text),
     /// The files that match this pattern of a CODEOWNERS file. The last matching rule owns a file.
-    Paths(Text),
+    #[n(3)]
+    Paths(#[n(0)] Text),
 }
 
 /// A group of persons, and how many of them must approve.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[cbor(map)]
 pub struct Owners {
     /// The number of approvals. It is 0 only if `persons` is empty.
+    #[n(0)]
     pub approvals: u64,
     /// The persons, ascending. A rule for paths may list none. Its files then have no owners, even if earlier rules
     /// match them.
+    #[n(1)]
     pub persons: Vec<SubjectId>,
 }
 
 /// One rule about owners.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
 pub struct OwnerRule {
     /// The repository, or the realm of an effector.
+    #[n(0)]
     pub realm: Name,
     /// What the rule covers there.
+    #[n(1)]
     pub owned: Owned,
     /// Who must approve.
+    #[n(2)]
     pub owners: Owners,
 }
 
@@ -86,15 +97,6 @@ impl Owners {
     /// Whether a note has room for all names.
     pub fn fits_a_note(&self) -> bool {
         self.to_string().len() <= OWNERS_TEXT_BYTES_MAX
-    }
-
-    /// Parses the group at the start of a note, such as `2 of anna, ben for all actions`. The list of persons ends with
-    /// the first name that is not followed by a comma.
-    fn of_note(text: &str) -> Option<Owners> {
-        let (approvals, rest) = text.split_once(" of ")?;
-        let count = rest.split(' ').take_while(|it| it.ends_with(',')).count() + 1;
-        let persons = rest.split(' ').take(count).map(|it| it.trim_end_matches(',').parse().ok());
-        Some(Owners { approvals: approvals.parse().ok()?, persons: persons.collect::<Option<_>>()? })
     }
 }
 
@@ -198,17 +200,7 @@ impl ClientIdentityV1 {
     }
 }
 
-impl SovereignActionIntentV1 {
-    /// The groups of owners that must all approve. A note that cannot be parsed becomes a group that needs one approval
-    /// but has no persons, so that it can never be satisfied.
-    pub fn needed_owners(&self) -> Vec<Owners> {
-        let notes = self.notes().into_iter().filter(|(_, it)| it.kind == NoteKind::Owners);
-        let read = notes.map(|(_, it)| Owners::of_note(it.text.as_str()));
-        read.map(|it| it.unwrap_or(Owners { approvals: 1, persons: Vec::new() })).collect()
-    }
-}
-
-/// Intents contain this text, so it must never change.
+/// Persons sign this text, so it must never change.
 impl fmt::Display for Owners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.persons.is_empty() {
@@ -218,7 +210,7 @@ impl fmt::Display for Owners {
     }
 }
 
-/// Intents contain this text, so it must never change.
+/// Persons sign this text, so it must never change.
 impl fmt::Display for Owned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -243,15 +235,6 @@ mod tests {
     fn rule(owned: Owned, approvals: u64, persons: &[&str]) -> OwnerRule {
         let owners = Owners::new(approvals, persons.iter().map(|it| it.parse().unwrap()));
         OwnerRule { realm: "repo".parse().unwrap(), owned, owners }
-    }
-
-    #[test]
-    fn a_note_keeps_its_owners_whatever_the_names_are() {
-        let long = Text::lossy(&"eve, ".repeat(200));
-        for owned in [Owned::Realm, Owned::Resources(long.clone()), Owned::Paths(long)] {
-            let rule = rule(owned, 2, &["of", "for", "anna"]);
-            assert_eq!(Owners::of_note(rule.note().text.as_str()).as_ref(), Some(&rule.owners));
-        }
     }
 
     #[test]

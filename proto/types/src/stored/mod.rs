@@ -17,10 +17,12 @@ mod call;
 mod check;
 mod contents;
 mod kernel;
+mod notes;
 mod owners;
 mod party;
 
 pub use kernel::KernelName;
+pub use notes::MarkedNotes;
 pub use party::ReplacementStatement;
 
 /// A record whose encoding is that of another type.

@@ -614,6 +614,7 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
         let bytes = |id| hex::decode(id).expect("hex");
         let checked = CheckedV1 {
             definition_digest: check.digest(),
+            notes_optional: None,
             base_commit: Bytes(bytes(&old)),
             is_redefined,
             traffic_optional: None,

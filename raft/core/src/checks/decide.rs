@@ -8,11 +8,12 @@
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{
-    BLOCK_SCOPE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX, TEAM_LEVEL,
+    BLOCK_SCOPE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL,
+    TEAM_LEVEL,
 };
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    OldTestsV1, ProposalV1, RequestedV1,
+    NoteV1, ProposalV1, RequestedV1,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -100,6 +101,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
         return Ok((Vec::new(), Accepted::CheckReported(id)));
     }
+    // A runner that began before the level was raised has its notes in sentences. It must run the check again.
+    ensure(governance.feature_level < NOTE_LEVEL || receipt.has_typed_notes(), Refusal::FeatureLevel)?;
     ensure(checked.request_id == job.request_id, Refusal::AlreadySpent)?;
     let check = governance.requested_check(&job.request).ok_or(Refusal::StaleScope)?;
     ensure(governance.may_check(runner, check, &job.requester), Refusal::Unauthorized)?;
@@ -120,8 +123,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
 pub(crate) struct Checked {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
-    /// All notes about the checks, not only those about weakened tests. An intent stores a note as an `OldTestsV1`.
-    pub(crate) weakened: Vec<(Name, OldTestsV1)>,
+    /// The notes about the checks.
+    pub(crate) notes: Vec<NoteV1>,
     /// One receipt for each block that the landing touches.
     pub(crate) blocks: Vec<BlockReceiptV1>,
     /// The block scopes that the runners have signed in the results collected so far.
@@ -198,10 +201,10 @@ impl Checked {
                 self.redefined.push(check.name.clone());
             }
             // A result from below feature level 11 has no notes, so the runner's statement about old tests is used.
-            let old_form = passed.weakened.as_deref().filter(|_| passed.notes.is_empty()).cloned();
-            let entries = passed.notes.iter().map(|it| it.entry(&proposal.evidence)).chain(old_form);
-            self.weakened
-                .extend(entries.filter(|_| !Bug::WeakenedTestsCount.planted()).map(|it| (check.name.clone(), it)));
+            let statement = passed.weakened.as_deref().filter(|_| passed.notes.is_empty());
+            let remarks = passed.notes.iter().map(|it| NoteV1::Remark(check.name.clone(), it.clone()));
+            let notes = remarks.chain(statement.map(|it| NoteV1::OldTests(check.name.clone(), it.clone())));
+            self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.signed.extend_from_slice(&passed.blocks);
             receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
         }

@@ -10,7 +10,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, BuildResult, CANONICALIZATION_VERSION,
-    ChangeApprovalV1, ClientIdentityV1, GrantPayload, ProposalV1, SovereignActionIntentV1,
+    ChangeApprovalV1, ClientIdentityV1, GrantPayload, NoteV1, ProposalV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
@@ -68,16 +68,15 @@ pub(super) fn compose(
         with_authority(state, governance, subject, proposal, classified)?
     };
     crate::gates::check_landing(state, governance, proposal)?;
-    let mut checked = check_landing(state, governance, subject, proposal, may_be_review)?;
-    // Despite its name, `weakened` collects all notes of the intent: about size, owners and repeated calls too.
-    let size_note = entry.and_then(|it| state.size_note(it));
-    checked.weakened.extend(size_note.map(|(limit, note)| (limit, note.entry(&proposal.evidence))));
-    checked.weakened.extend(owners::notes(state, governance, proposal));
+    let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
+    let mut notes = checked.notes;
+    notes.extend(entry.and_then(|it| state.size_note(it)));
+    notes.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let repeat = repeats::check_proposal(state, proposal)?;
     // Each of these findings hands the decision to persons, even if the proposer has a grant.
     let needs_persons = !checked.redefined.is_empty()
-        || checked.weakened.iter().any(|(_, it)| it.are_weakened())
+        || notes.iter().any(NoteV1::is_warning)
         || !proposal.waived_checks.is_empty()
         || earlier_decline.is_some()
         || repeat.as_ref().is_some_and(|it| it.needs_persons)
@@ -86,7 +85,7 @@ pub(super) fn compose(
     let classified =
         if needs_persons { Classification { variant: AuthorityVariant::Human, ..classified } } else { classified };
     // The note about an earlier run of the same call is only added if persons decide.
-    checked.weakened.extend(repeat.filter(|_| classified.variant == AuthorityVariant::Human).map(|it| it.note));
+    notes.extend(repeat.filter(|_| classified.variant == AuthorityVariant::Human).map(|it| it.note));
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
     check_times(state, proposal)?;
@@ -94,9 +93,8 @@ pub(super) fn compose(
     check_payload(state, governance, subject, &proposal.payload)?;
     check_proposal(state, subject, proposal)?;
     check_quota(state, &subject.subject_id)?;
-    let intent = SovereignActionIntentV1 {
+    let mut intent = SovereignActionIntentV1 {
         redefined_checks: checked.redefined,
-        weakened_checks: checked.weakened,
         blocks: checked.blocks,
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
@@ -105,6 +103,7 @@ pub(super) fn compose(
         change_optional: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
         ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
     };
+    intent.set_notes(notes, governance.feature_level);
     effects::check(state, governance, &intent)?;
     owners::check_intent(governance, &intent)?;
     Ok(intent)
@@ -360,7 +359,8 @@ impl<'a> IntentParts<'a> {
             base_optional: proposal.base_optional.clone(),
             waived_checks: proposal.waived_checks.clone(),
             pull_request_optional: proposal.pull_request_optional.clone(),
-            redefined_checks: Vec::new(), weakened_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
+            redefined_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
+            marked_notes: Default::default(), typed_notes: Default::default(),
             contents_optional: None, declined_optional: None, request_optional: None, change_optional: None,
         }
     }

@@ -10,8 +10,8 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, QUEUE_LEVEL,
-    RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, NOTE_LEVEL,
+    QUEUE_LEVEL, RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
@@ -47,6 +47,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
         return Err(Refusal::FeatureLevel);
     }
     if level < SERVICE_BUILDS_LEVEL && lists_services(command) {
+        return Err(Refusal::FeatureLevel);
+    }
+    if level < NOTE_LEVEL && has_receipt(command, GateReceiptV1::has_typed_notes) {
         return Err(Refusal::FeatureLevel);
     }
 
@@ -146,7 +149,7 @@ fn is_of_check_level(command: &Command) -> bool {
 /// hosts or a metric.
 fn is_of_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
-        return has_later_result(command);
+        return has_receipt(command, is_later_result);
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents_optional.is_some()
@@ -203,12 +206,13 @@ fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
     !constitution.change_approvals.is_empty() || !constitution.forges.is_empty()
 }
 
-/// Whether a receipt in the command says what has become of the old tests, or names hosts or a metric.
-fn has_later_result(command: &Command) -> bool {
-    let is_later = |receipt: &GateReceiptV1| {
-        receipt.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
-            || receipt.verdict_and_findings.metric_optional.is_some()
-    };
+/// Whether a receipt says what has become of the old tests, or names hosts or a metric.
+fn is_later_result(receipt: &GateReceiptV1) -> bool {
+    receipt.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
+        || receipt.verdict_and_findings.metric_optional.is_some()
+}
+
+fn has_receipt(command: &Command, is_later: fn(&GateReceiptV1) -> bool) -> bool {
     matches!(command, Command::ReportCheck(receipt) if is_later(receipt.record()))
         || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| is_later(it.record())))
         || matches!(command, Command::Evidence(act)

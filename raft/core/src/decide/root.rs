@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
+use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
     ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1, RootActV1, Seat,
@@ -187,16 +188,18 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     if level < governance.feature_level || level > FEATURE_LEVEL {
         return Err(Refusal::FeatureLevel);
     }
+    // Until every node has signed, a node of release 1.1.0 may decide this command too. It knows no level above 11.
+    let refusal = |cause| if level > TEAM_LEVEL { Refusal::FeatureLevel } else { cause };
     let mut nodes = BTreeSet::new();
     for support in supports {
         let record = support.record();
-        let node = governance.roster.node(record.node_id).ok_or(Refusal::Unauthorized)?;
-        check_signer(governance, support, &node.record_key)?;
+        let node = governance.roster.node(record.node_id).ok_or(refusal(Refusal::Unauthorized))?;
+        check_signer(governance, support, &node.record_key).map_err(refusal)?;
         let is_current_and_new = record.feature_level == level
             && record.roster_epoch == governance.roster.roster_epoch
             && nodes.insert(record.node_id);
         if !is_current_and_new {
-            return Err(Refusal::StaleRoster);
+            return Err(refusal(Refusal::StaleRoster));
         }
     }
     if nodes.len() != governance.roster.nodes.len() {

@@ -3,8 +3,8 @@
 
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, ProposalV1,
-    RollbackPlan, SIZE_FINDING,
+    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, NoteV1,
+    ProposalV1, RollbackPlan, SIZE_FINDING,
 };
 use redlatch_types::{Digest, GrantId, Name};
 
@@ -21,9 +21,9 @@ pub(crate) fn approves_change(governance: &Governance, entry: &Entry) -> bool {
 
 impl Authority {
     /// The note for the intents of a request that verifiers have found too large.
-    pub(crate) fn size_note(&self, entry: &Entry) -> Option<(Name, LandingNote)> {
+    pub(crate) fn size_note(&self, entry: &Entry) -> Option<NoteV1> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
-        Some((SIZE_FINDING.parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
+        Some(NoteV1::Remark(SIZE_FINDING.parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
     }
 }
 

@@ -114,8 +114,11 @@ pub(crate) fn warns_of_more(
 /// sentence of a warning are compared, because its log differs on each head.
 fn has_read_notes(state: &Authority, intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
     if state.feature_level() < TEAM_LEVEL {
-        let shown = Vec::from_iter(review.weakened_checks.iter().map(|(name, it)| (name, it.reasons())));
-        return intent.weakened_checks.iter().all(|(name, it)| shown.contains(&(name, it.reasons())));
+        let reasons = |it: &SovereignActionIntentV1| {
+            Vec::from_iter(it.only_old_tests().into_iter().flatten().map(|(name, tests)| (name, tests.reasons())))
+        };
+        let shown = reasons(review);
+        return reasons(intent).iter().all(|it| shown.contains(it));
     }
     let shown = review.notes();
     // Skip the notes about redefined checks. The digest of the change already covers the files that define a check.

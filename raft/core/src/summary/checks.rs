@@ -46,21 +46,20 @@ pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
     // A redefined check gets a bare line only if no note explains the redefinition.
     let unexplained = intent.redefined_checks.iter().filter(|it| !intent.has_note(it.as_str(), NoteKind::Redefined));
     let mut lines = Vec::from_iter(unexplained.map(|it| term(NoteKind::Redefined.label(), it)));
-    if intent.has_tagged_notes() {
+    let Some(statements) = intent.only_old_tests() else {
         lines.extend(intent.notes().into_iter().map(|(name, it)| term(it.kind.label(), format!("{name}: {it}"))));
         return lines;
-    }
-    // The notes have the form from before feature level 11, which only lists weakened tests.
-    for (name, tests) in &intent.weakened_checks {
+    };
+    for (name, tests) in statements {
         lines.extend(tests.reasons().into_iter().map(|it| term(NoteKind::Weakened.label(), format!("{name}: {it}"))));
     }
     lines
 }
 
-/// Whether a landing has a warning in a *tagged* note, the form that notes have from feature level 11 on. A note about
-/// owners does not count. Older warnings do not count either, because their summaries must stay as they are.
-pub(super) fn has_tagged_warning(intent: &SovereignActionIntentV1) -> bool {
-    intent.has_tagged_notes()
+/// Whether a landing has a warning in a note. A note about owners does not count. The statements from below feature
+/// level 11 do not count either, because their summaries must stay as they are.
+pub(super) fn has_warning(intent: &SovereignActionIntentV1) -> bool {
+    intent.only_old_tests().is_none()
         && intent.notes().iter().any(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners)
 }
 

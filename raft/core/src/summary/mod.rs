@@ -66,7 +66,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for it in trial::lines(intent) {
         line("tried by the proposer", &it);
     }
-    if checks::has_tagged_warning(intent) {
+    if checks::has_warning(intent) {
         line("risk", &"not rated, because of the warnings in this text");
     } else {
         line("risk", &intent.risk);

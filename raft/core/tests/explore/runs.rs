@@ -282,6 +282,7 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
     let blocks = constitution(&world.state.authority).blocks.iter();
     let checked = CheckedV1 {
         definition_digest: request.definition_digest,
+        notes_optional: None,
         base_commit: request.land.old,
         is_redefined: false,
         traffic_optional: None,

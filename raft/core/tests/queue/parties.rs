@@ -201,6 +201,7 @@ impl World {
         let answer = |it: &mut GateReceiptV1| {
             it.check_optional = Some(CheckedV1 {
                 definition_digest: job.request.definition_digest,
+                notes_optional: None,
                 base_commit: land.old,
                 is_redefined: false,
                 traffic_optional: None,

@@ -21,8 +21,13 @@ fn fail(receipt: &mut GateReceiptV1) {
 
 fn pass_weakened(receipt: &mut GateReceiptV1) {
     pass(receipt);
-    let findings = ["a.py is removed", "b.py changes test_b"].map(LandingNote::weakening_finding);
-    receipt.verdict_and_findings.findings.extend(findings);
+    weaken(receipt, &["a.py is removed", "b.py changes test_b"]);
+}
+
+fn weaken(receipt: &mut GateReceiptV1, sentences: &[&str]) {
+    let weakenings = sentences.iter().map(|it| TestFinding::lossy(it)).collect();
+    receipt.check_optional.as_mut().unwrap().notes_optional =
+        Some(CheckNotesV1 { redefinition_optional: None, weakenings });
 }
 
 /// Carries a request to its next try, and reports this result.
@@ -81,7 +86,7 @@ fn an_outage_is_no_try_and_a_check_without_tries_counts_none() {
 fn no_retry_clears_a_warning() {
     fn pass_with_another_warning(receipt: &mut GateReceiptV1) {
         pass(receipt);
-        receipt.verdict_and_findings.findings.push(LandingNote::weakening_finding("b.py changes test_b"));
+        weaken(receipt, &["b.py changes test_b"]);
     }
     for retry in [pass, pass_with_another_warning] {
         let mut world = with_tries(3);

@@ -68,6 +68,7 @@ impl World {
         let request = self.check_request(proposal);
         let checked = CheckedV1 {
             definition_digest: request.definition_digest,
+            notes_optional: None,
             base_commit: request.base_commit().clone(),
             is_redefined: false,
             traffic_optional: None,

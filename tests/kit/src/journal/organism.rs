@@ -65,6 +65,8 @@ pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateRece
         check_optional: None,
     };
     change(&mut record);
+    let notes = record.check_optional.as_mut().and_then(|it| it.notes_optional.take());
+    record.set_notes(notes.unwrap_or_default(), world.state.authority.feature_level());
     Envelope::seal(world.scope(), &key(n), &record)
 }
 

@@ -73,6 +73,8 @@ pub struct ProvenJob {
     protection: ProtectionV1,
     /// The keys of the check's runners. A test report for the base is accepted if one of these keys has signed it.
     runner_keys: Vec<PublicKey>,
+    /// The feature level of the journal when the job was read.
+    feature_level: u64,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
@@ -228,6 +230,7 @@ impl ProvenJob {
         let mut receipt = ran.receipt;
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
+            notes_optional: None,
             base_commit: request.base_commit().clone(),
             // `judged.add_to` sets the real value below.
             is_redefined: true,
@@ -243,7 +246,7 @@ impl ProvenJob {
             let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
             receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
         }
-        let mut logs = judged.add_to(&mut receipt);
+        let mut logs = judged.add_to(&mut receipt, self.feature_level);
         logs.push(ran.log);
         logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
         Ok((receipt, logs))
@@ -349,6 +352,7 @@ impl Client {
             address: address.to_owned(),
             protection: rules.constitution.protection_of(&job.check.repository),
             runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
+            feature_level: rules.feature_level,
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,

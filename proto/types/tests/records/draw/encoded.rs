@@ -23,18 +23,8 @@ macro_rules! structs {
         })*
 
         /// Every encoded struct.
-        pub const STRUCTS: &[Type] = &[$(Type::of::<$ty>(stringify!($ty)),)* Type::of::<LandingNote>("LandingNote")];
+        pub const STRUCTS: &[Type] = &[$(Type::of::<$ty>(stringify!($ty)),)*];
     };
-}
-
-// This struct is not exhaustive, so the macro cannot build it.
-impl Draw for LandingNote {
-    fn draw(g: &mut Gen) -> LandingNote {
-        let mut note = LandingNote::new(g.part("kind"), "", None);
-        note.text = g.part("text");
-        note.log_optional = g.part("log_optional");
-        note
-    }
 }
 
 macro_rules! enums {
@@ -109,7 +99,11 @@ structs! {
     ChangeConfirmationV1 { intent_digest }
     RequestEndV1 { cause, refusal_optional, remarks, receipt_optional, intent_optional }
     QueueEventV1 { request_id, change, ended_intents }
-    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional, traffic_optional }
+    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional, traffic_optional, notes_optional }
+    CheckNotesV1 { redefinition_optional, weakenings }
+    LandingNote { kind, text, log_optional }
+    OwnerRule { realm, owned, owners }
+    Owners { approvals, persons }
     OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
     AdmitPayload { subject, human_keys, grant_optional }
     RepositoryPayload { repository, gate, subjects, constitution_optional }
@@ -296,7 +290,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, weakened_checks, pull_request_optional, blocks, measured_optional,
+        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, pull_request_optional, blocks, measured_optional,
         request_optional, change_optional,
         contents_optional, declined_optional
     }
@@ -477,6 +471,8 @@ structs! {
 }
 
 enums! {
+    NoteV1 { Remark(name, note), Owners(rule), OldTests(check, statement), }
+    Owned { Realm, Resources(prefix), Paths(pattern), }
     ActionPayload {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),

@@ -1,4 +1,4 @@
-//! Generates the members that are stored inside another member.
+//! Generates the members that are stored inside another member, or that hide their parts.
 
 use super::*;
 
@@ -42,5 +42,17 @@ impl Draw for ReplacementStatement {
 impl Draw for KernelName {
     fn draw(g: &mut Gen) -> KernelName {
         g.draw::<Name>().into()
+    }
+}
+
+impl Draw for MarkedNotes {
+    fn draw(g: &mut Gen) -> MarkedNotes {
+        MarkedNotes::from_canonical(&g.draw::<Vec<(Name, OldTestsV1)>>().to_canonical()).unwrap()
+    }
+}
+
+impl Draw for IntentNotesV1 {
+    fn draw(g: &mut Gen) -> IntentNotesV1 {
+        IntentNotesV1::from_canonical(&g.draw::<Vec<NoteV1>>().to_canonical()).unwrap()
     }
 }

@@ -29,6 +29,7 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
         let evidence = checks[..receipts].iter().map(|check| {
             let checked = CheckedV1 {
                 definition_digest: check.digest(),
+                notes_optional: None,
                 base_commit: Bytes(from.clone()),
                 is_redefined: false,
                 traffic_optional: None,

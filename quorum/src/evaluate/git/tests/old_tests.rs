@@ -28,6 +28,7 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         lie(&mut signed);
         let checked = CheckedV1 {
             definition_digest: check.digest(),
+            notes_optional: None,
             base_commit: Bytes(from.clone()),
             is_redefined: false,
             request_id: EventId(Digest::ZERO),
@@ -39,7 +40,8 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         attach(&world, &file);
         let mut case = changed_case(&from, &to, vec![Digest::of(&file)], |intent, _| {
             let weakened = signed.filter(|it| it.are_weakened());
-            intent.weakened_checks.extend(weakened.map(|it| (check.name.clone(), *it)));
+            let notes = Vec::from_iter(weakened.map(|it| NoteV1::OldTests(check.name.clone(), *it)));
+            intent.set_notes(notes, redlatch_types::limits::LATEST_LEVEL);
         });
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
         let config = EvidenceConfig { constitution_runners: true, ..EvidenceConfig::default() };

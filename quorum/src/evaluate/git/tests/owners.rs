@@ -38,7 +38,10 @@ async fn neither_votes_for_nor_confirms_a_landing_that_lacks_an_owner() {
         world.offer(new);
         let [old, new] = [old, new.as_str()].map(|it| hex::decode(it).expect("hex"));
         let mut case = changed_case(&old, &new, Vec::new(), |it, _| {
-            it.weakened_checks.extend(names_anna.then(|| (pay.realm.clone(), pay.note().entry(&it.evidence))));
+            it.set_notes(
+                Vec::from_iter(names_anna.then(|| NoteV1::Owners(pay.clone()))),
+                redlatch_types::limits::LATEST_LEVEL,
+            );
         });
         case.path_rules = PathRules::new([pay.clone(), rule("/web/", "ben")]);
         assert_eq!(panel.confirm(&case, &verifier).await.expect("looked").verdict(), expected);

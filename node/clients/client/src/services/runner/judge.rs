@@ -16,7 +16,7 @@ use std::time::Duration;
 use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_test_reports::{Loss, Report};
-use redlatch_types::records::{BoundedText, GateReceiptV1, LandingNote, OldTestsV1, TestFinding, TestProtection};
+use redlatch_types::records::{BoundedText, CheckNotesV1, GateReceiptV1, OldTestsV1, TestFinding, TestProtection};
 use redlatch_types::{Bytes, Digest};
 
 use super::scripts::Scripts;
@@ -150,7 +150,7 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 
 impl Judged {
     /// Writes all findings into a receipt of a named check, and returns the logs that they name.
-    pub(super) fn add_to(self, receipt: &mut GateReceiptV1) -> Vec<Vec<u8>> {
+    pub(super) fn add_to(self, receipt: &mut GateReceiptV1, feature_level: u64) -> Vec<Vec<u8>> {
         // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
         // persons approve.
         let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
@@ -163,7 +163,7 @@ impl Judged {
             named.push(format!("and {omitted_count} more: redlatch check log {}", Digest::of(&full_list)));
             logs.push(full_list);
         }
-        // `OldTestsV1`, if there is one, takes the first sentence. The remaining sentences become findings.
+        // `OldTestsV1`, if there is one, takes the first sentence. The remaining sentences become notes.
         let mut remaining = named.into_iter();
         let first = if self.paths_digest.is_some() { remaining.next() } else { None };
         let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
@@ -178,9 +178,11 @@ impl Judged {
             checked.is_redefined = redefinition.is_some();
             checked.old_tests_optional = tests.map(Box::new);
         }
-        let findings = &mut receipt.verdict_and_findings.findings;
-        findings.extend(redefinition.map(|it| LandingNote::redefining_finding(it.as_str())));
-        findings.extend(remaining.map(|it| LandingNote::weakening_finding(&it)));
+        let notes = CheckNotesV1 {
+            redefinition_optional: redefinition.map(|it| TestFinding::lossy(it.as_str())),
+            weakenings: remaining.map(|it| TestFinding::lossy(&it)).collect(),
+        };
+        receipt.set_notes(notes, feature_level);
         logs.extend(self.second_run.map(|it| it.log));
         logs
     }
@@ -202,7 +204,8 @@ mod tests {
             .record()
             .clone();
         let weakenings = Vec::from_iter((0..25).map(|it| format!("{it} {}", "ä\n".repeat(200))));
-        let logs = Judged { weakenings, ..Judged::default() }.add_to(&mut receipt);
+        let logs =
+            Judged { weakenings, ..Judged::default() }.add_to(&mut receipt, redlatch_types::limits::LATEST_LEVEL);
         let notes = receipt.weakenings();
         assert_eq!((notes.len(), String::from_utf8_lossy(&logs[0]).lines().count()), (NAMED_MAX + 1, 25));
         assert_eq!(notes[NAMED_MAX].to_string(), format!("and 5 more: redlatch check log {}", Digest::of(&logs[0])));

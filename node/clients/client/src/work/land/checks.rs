@@ -21,7 +21,7 @@ use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
 use super::plan::{Caller, Plan};
 use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
-use crate::checks::{log_end, read_log, reasons_for_persons, receipt_in, result_findings};
+use crate::checks::{log_end, read_log, reasons_for_persons, receipt_in};
 use crate::client::request::Request;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::Cause;
@@ -341,7 +341,7 @@ fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) 
     let found = &receipt.verdict_and_findings;
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
     let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };
-    let sentences = Vec::from_iter(result_findings(receipt));
+    let sentences = Vec::from_iter(receipt.plain_findings());
     format!("on {runner} after {seconds} s{again}: {}", sentences.join("; "))
 }
 

@@ -218,6 +218,7 @@ mod tests {
         };
         let checked = CheckedV1 {
             definition_digest: Digest::ZERO,
+            notes_optional: None,
             base_commit: redlatch_types::Bytes::default(),
             is_redefined: false,
             request_id: redlatch_types::EventId(Digest::ZERO),
@@ -226,11 +227,9 @@ mod tests {
             old_tests_optional: Some(Box::new(tests.clone())),
         };
         let file = gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
-        let intent = SovereignActionIntentV1 {
-            evidence: vec![Digest::of(&file)],
-            weakened_checks: vec![("unit".parse().unwrap(), tests)],
-            ..world.intent(digest)
-        };
+        let mut intent = SovereignActionIntentV1 { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
+        let note = redlatch_types::records::NoteV1::OldTests("unit".parse().unwrap(), tests);
+        intent.set_notes(vec![note], rules.feature_level);
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
         assert!(["test_adds", "changes `equal` in line 13"].iter().all(|it| shown.concerns[0].0.contains(it)));
         assert!(shown.checks.unwrap().0.contains(&log.to_string()));
