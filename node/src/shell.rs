@@ -14,7 +14,6 @@ use redlatch_base::exit::Failure;
 use redlatch_base::flaw::{Addresses, Flaw};
 use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, world};
-use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::founding;
 use redlatch_model::config::NodeConfig;
 use redlatch_raft::node::{StartError, cut_log_mark};
@@ -26,6 +25,7 @@ use redlatch_service::store::is_new;
 use redlatch_service::supervisor;
 use redlatch_store::{RocksEngine, RocksOptions};
 use redlatch_types::OrganismId;
+use redlatch_types::limits::LATEST_LEVEL;
 
 /// Runs the program `redlatch-node` with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
@@ -147,7 +147,7 @@ async fn start_replica(
         peers: config.peers,
         clock: WallClock::system(),
         timing: config.timing.into(),
-        feature_level: SERVED_LEVEL,
+        feature_level: LATEST_LEVEL,
         limits: ProposerLimits::default(),
         archive,
         disk,

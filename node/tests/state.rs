@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use redlatch_journal::admit::RedEntry;
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::{Command, admit};
 use redlatch_kit::{self as world, MAIN, Outbox, START, World};
 use redlatch_model::deadlines::is_tick_due;
@@ -16,7 +15,7 @@ use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::{DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX};
+use redlatch_types::limits::{APPROVAL_LEVEL, DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX};
 use redlatch_types::records::{
     AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, RunPhase, ScopeState, StatusV1,
     Text, WithdrawalV1,

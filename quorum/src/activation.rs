@@ -261,8 +261,7 @@ impl<S: Store> Activation<S> {
         let trust = follower.trust();
         self.save_proven_records(batch).await?;
         for (_, news) in &batch.news {
-            let read = self.boot_counter.read(news).await;
-            read.map_err(|error| FatalCause::Storage(error.to_string()))?;
+            self.boot_counter.read(news).await;
         }
         if !self.enter_histories(batch).await? {
             self.save_position(0, trust).await?;

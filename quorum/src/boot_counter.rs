@@ -16,19 +16,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_base::key_value::{Store, StoreError};
+use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_link::follow::{FollowedEvent, Wanted};
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_service::diagnostics::Condition;
+use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::{Canonical, Refusal};
 use tokio::sync::watch;
 
 use crate::peers::Boots;
 use crate::signer::Signer;
-use crate::store;
 
 /// How long the cluster may take to answer a submission.
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);
@@ -39,11 +38,8 @@ const JOURNAL: &str = "the journal";
 
 /// Registers this boot, and detects later ones.
 pub(crate) struct BootCounter<S> {
-    store: S,
     boots: Arc<Boots<S>>,
     signer: Arc<Signer<S>>,
-    /// Whether the journal counts boots. If it does, nothing is signed before this boot is counted.
-    is_required: bool,
     /// The nodes of the roster in force.
     nodes: watch::Sender<Nodes>,
     /// Whether this boot is in the journal.
@@ -51,21 +47,10 @@ pub(crate) struct BootCounter<S> {
 }
 
 impl<S: Store> BootCounter<S> {
-    /// If `is_required` is false, the signer does not wait for the journal.
-    pub(crate) fn new(
-        store: S,
-        (boots, signer): (&Arc<Boots<S>>, &Arc<Signer<S>>),
-        nodes: &Nodes,
-        is_required: bool,
-    ) -> BootCounter<S> {
-        if !is_required {
-            signer.mark_boot_counted();
-        }
+    pub(crate) fn new(boots: &Arc<Boots<S>>, signer: &Arc<Signer<S>>, nodes: &Nodes) -> BootCounter<S> {
         BootCounter {
-            store,
             boots: Arc::clone(boots),
             signer: Arc::clone(signer),
-            is_required,
             nodes: watch::Sender::new(nodes.clone()),
             is_in_journal: watch::Sender::new(false),
         }
@@ -85,26 +70,18 @@ impl<S: Store> BootCounter<S> {
             {
                 Wanted::Proof
             }
-            // At the new level the journal may count boots. The event needs no proof, because it only makes `count`
-            // submit the claim again.
-            Event::FeatureLevelRaised(..) => Wanted::Unproven,
             _ => Wanted::No,
         }
     }
 
     /// Handles an event of the journal.
-    ///
-    /// # Errors
-    /// [`StoreError`]. Nothing is signed then.
-    pub(crate) async fn read(&self, news: &FollowedEvent) -> Result<(), StoreError> {
+    pub(crate) async fn read(&self, news: &FollowedEvent) {
         let event: &Event = match news {
             FollowedEvent::Unproven(event) => event,
             FollowedEvent::Proven(proven) => proven.event(),
         };
         match event {
             Event::BootCounted(_, envelope) if envelope == self.boots.own().envelope() => {
-                let store = self.store.clone();
-                world::blocking(move || store::save_boot_counting(&store)).await?;
                 self.signer.mark_boot_counted();
                 self.is_in_journal.send_replace(true);
             }
@@ -112,47 +89,34 @@ impl<S: Store> BootCounter<S> {
                 // Stops this verifier if the claim proves a rollback, so the result is not needed.
                 self.boots.is_latest(JOURNAL, claim, envelope).await;
             }
-            // Changes nothing, but wakes `count`, which submits the claim again.
-            Event::FeatureLevelRaised(..) => self.is_in_journal.send_modify(|_| {}),
             _ => {}
         }
-        Ok(())
     }
 
     /// Submits the claim of this boot until the journal contains it.
     pub(crate) async fn count(self: Arc<Self>, condition: Condition) {
         let command = RawCommand::CountBoot(self.boots.own().envelope().clone()).to_canonical();
-        if !self.is_required {
-            condition.met();
-        }
         let mut is_in_journal = self.is_in_journal.subscribe();
         while !*is_in_journal.borrow_and_update() {
-            let refusal = self.submit(&command, &condition).await;
-            if refusal == Some(Refusal::FeatureLevel) && !self.is_required {
-                // The journal does not count boots yet. Wait until its feature level is raised.
-                let _ = is_in_journal.changed().await;
-            } else {
-                // Check again after a change, or after the pause.
-                let _ = world::timeout(RETRY_PAUSE, is_in_journal.changed()).await;
-            }
+            self.submit(&command, &condition).await;
+            // Check again after a change, or after the pause.
+            let _ = world::timeout(RETRY_PAUSE, is_in_journal.changed()).await;
         }
         condition.met();
     }
 
-    /// Submits the claim once, and returns the journal's refusal, if any. While the verifier waits for this boot to be
-    /// counted, `condition` tells operators why.
-    async fn submit(&self, command: &[u8], condition: &Condition) -> Option<Refusal> {
+    /// Submits the claim once. While the verifier waits for this boot to be counted, `condition` tells operators why.
+    async fn submit(&self, command: &[u8], condition: &Condition) {
         let nodes = self.nodes.borrow().clone();
         let retry = Retry::SameAnswer;
         let submitted = nodes.submit(command, &retry, SUBMIT_DEADLINE, Duration::ZERO);
-        let (refusal, why) = match submitted.await.map(|it| it.accepted()) {
-            Ok(Ok(_)) => (None, "a majority of the nodes has not confirmed this boot yet".into()),
-            Ok(Err(refusal)) => (Some(refusal), format!("the journal does not count this boot: {refusal}")),
-            Err(error) => (None, format!("the journal has not counted this boot yet: {error}")),
+        let why = match submitted.await.map(|it| it.accepted()) {
+            Ok(Ok(_)) => "a majority of the nodes has not confirmed this boot yet".into(),
+            Ok(Err(refusal)) => format!("the journal does not count this boot: {refusal}"),
+            Err(error) => format!("the journal has not counted this boot yet: {error}"),
         };
-        if self.is_required && !*self.is_in_journal.borrow() {
+        if !*self.is_in_journal.borrow() {
             condition.unmet(why);
         }
-        refusal
     }
 }

@@ -31,7 +31,6 @@ use redlatch_link::nodes::Nodes;
 use redlatch_service::diagnostics::{Condition, Faults, Readiness, Registry};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::running::Running;
-use redlatch_types::limits::BOOT_LEVEL;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{BootClaimV1, GenesisV1, JournalHeadV1};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
@@ -121,8 +120,6 @@ struct LoadedState {
     /// The highest key epoch of which the store has held a share.
     share_epoch: KeyEpoch,
     witness_record: Option<WitnessRecordV1>,
-    /// Whether the journal counts the boots of verifiers.
-    counts_boots: bool,
 }
 
 impl VerifierProcess {
@@ -207,28 +204,16 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
         ballot_history::save_subjects(&store, &genesis.subjects)?;
         let stored = store::stored(&store, &share_vault, organism, identifier)?;
         let shares = store::shares(&store, &share_vault, organism, identifier)?;
-        let counts_boots = genesis.feature_level >= BOOT_LEVEL || store::counts_boots(&store)?;
         let witness_record = store::witnessed(&store)?;
-        Ok::<_, StorageError>((stored, shares, witness_record, counts_boots))
+        Ok::<_, StorageError>((stored, shares, witness_record))
     });
-    let (stored, shares, witness_record, counts_boots) = reading.await?;
+    let (stored, shares, witness_record) = reading.await?;
     let share_epoch = stored.share_epoch;
     // Start without a key share, because a share is activated later. The effects store the number of this boot.
     let (verifier, effects) = Verifier::start(terms.clone(), seat.clone(), None, &stored)?;
     let writer = BallotWriter::new(parts.store.clone(), Arc::clone(&vault));
     driver::run_effects(&writer, effects, None).await?;
-    Ok(LoadedState {
-        vault,
-        trust,
-        next_leaf,
-        terms,
-        seat,
-        verifier,
-        shares,
-        share_epoch,
-        witness_record,
-        counts_boots,
-    })
+    Ok(LoadedState { vault, trust, next_leaf, terms, seat, verifier, shares, share_epoch, witness_record })
 }
 
 /// Opens the vault, which encrypts the key shares. The boot number is stored later, so a wrong passphrase changes
@@ -387,8 +372,7 @@ impl<S: Store> Assembled<S> {
         let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref(), kept_head)?);
         let signer = signer_parts(parts, (loaded.verifier, &vault), current_trust, &seat.verifier_id, reporting);
         let signer = Arc::new(Signer::new(signer));
-        let store = parts.store.clone();
-        let boot_counter = BootCounter::new(store, (&boots, &signer), &nodes, loaded.counts_boots);
+        let boot_counter = BootCounter::new(&boots, &signer, &nodes);
         let activation = Arc::new(Activation {
             store: parts.store.clone(),
             vault,

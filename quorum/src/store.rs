@@ -51,8 +51,6 @@ const SUBJECTS: &[u8] = b"subjects";
 const SEALED: &[u8] = b"sealed";
 /// Key of the only row in each of the tables `witness` and `outbox`.
 const LAST: &[u8] = b"last";
-/// A row with this key exists once the journal has counted a boot of this verifier.
-const COUNTS_BOOTS: &[u8] = b"counts boots";
 /// Maximum number of key shares that are read. Each ceremony that fails at its end leaves one share behind.
 const SHARES_MAX: usize = 1024;
 
@@ -336,19 +334,6 @@ pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedV1) -> Resul
         view.put(JOURNAL, FOLLOWED, &followed.to_canonical())?;
         view.put(JOURNAL, SUBJECTS, &followed.next.to_be_bytes())
     })
-}
-
-/// Whether the journal has ever counted a boot of this verifier. If so, the journal must count every later boot too.
-pub(crate) fn counts_boots<S: Store>(store: &S) -> Result<bool, StoreError> {
-    Ok(store.get(JOURNAL, COUNTS_BOOTS)?.is_some())
-}
-
-/// Stores that the journal counts boots.
-pub(crate) fn save_boot_counting<S: Store>(store: &S) -> Result<(), StoreError> {
-    if counts_boots(store)? {
-        return Ok(());
-    }
-    store.put(JOURNAL, COUNTS_BOOTS, &[])
 }
 
 #[cfg(test)]

@@ -92,10 +92,7 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
 
 /// Sends test pulses and checks the signals until the sentinel exits. The signals need this regular check,
 /// because a signal can become stale without any input.
-///
-/// `has_pulses` says whether the journal has accepted test pulses since its genesis. If not, it accepts them only
-/// after its feature level is raised, so a missing first pulse is no fault.
-pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition, has_pulses: bool) {
+pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
     while let Ok((pulse, age)) = context.pulse().await {
         match age {
             Some(age) if age <= PROOF_TEST_AGE_MS_MAX => condition.met(),
@@ -103,7 +100,6 @@ pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition:
                 "the last test pulse that reached the journal was sent {} s ago; nothing positive is decided",
                 age / 1_000
             )),
-            None if !has_pulses => condition.met(),
             None => condition.unmet("no test pulse has reached the journal yet"),
         }
         if let Some(pulse) = pulse {

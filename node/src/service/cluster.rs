@@ -177,9 +177,7 @@ fn with_state(mut response: v1::ClusterResponse, authority: &Authority) -> v1::C
         response.roster_epoch = governance.roster.roster_epoch.0;
         response.constitution_epoch = governance.constitution.constitution_epoch.0;
         response.feature_level = governance.feature_level;
-        // Only the presence of an age matters here, so any time will do as the argument.
-        let is_stop_path_tested = authority.stop_path_age_ms(0).is_some();
-        response.stop_path_proven_at_ms = is_stop_path_tested.then_some(authority.stop_path_proven_at);
+        response.stop_path_proven_at_ms = Some(authority.stop_path_proven_at);
     }
     response
 }

@@ -60,12 +60,10 @@ pub const EFFECT_DEADLINE_MS_MAX: u64 = 24 * HOUR_MS;
 /// How long a planned change of the quorum's key waits for open ballots.
 pub const KEY_ROTATION_WAIT_MS: u64 = 10 * MINUTE_MS;
 
-/// From this feature level on, test pulses prove the stop path. Without a recent proof, the journal
-/// permits nothing.
-pub const PROOF_LEVEL: u64 = 5;
-/// From this feature level on, the journal counts the verifiers' boots. A verifier signs only after
-/// the journal has counted its current boot.
-pub const BOOT_LEVEL: u64 = 6;
+// The rules of each released level stay exact, because a replay decides every old leaf again.
+
+/// The feature level of the first release. No organism has a lower one.
+pub const FIRST_LEVEL: u64 = 6;
 /// From this feature level on, the journal records each approval of a person when it arrives, and a
 /// constitution can list several relying parties.
 pub const APPROVAL_LEVEL: u64 = 7;
@@ -94,7 +92,7 @@ pub const ONE_SERVER_LEVEL: u64 = 11;
 pub const WORK_LEVEL: u64 = 11;
 /// From this feature level on, receipts and intents have their notes and their owners as values.
 pub const NOTE_LEVEL: u64 = 12;
-/// The highest feature level whose records this build can read.
+/// The highest feature level of this build. New organisms begin at this level.
 pub const LATEST_LEVEL: u64 = NOTE_LEVEL;
 /// Lifetime of an admission.
 pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;

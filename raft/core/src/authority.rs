@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Ground, GroundCause};
-use redlatch_types::limits::{APPROVAL_LEVEL, PROOF_LEVEL};
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{
     AuthorityDecisionV1, AutonomyCapabilityV1, ChangedLinesV1, CommitMarkerV1, GateReportV1, GitRef, HumanApprovalV1,
     OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef, RollbackOrderV1,
@@ -472,11 +472,9 @@ impl Authority {
         self.governance.as_ref().map_or(0, |it| it.feature_level)
     }
 
-    /// Age of the last proof of the stop path at `now`, in milliseconds. `None` below the feature
-    /// level that tests the path.
+    /// Age of the last proof of the stop path at `now`, in milliseconds. `None` before the genesis.
     pub fn stop_path_age_ms(&self, now: u64) -> Option<u64> {
-        let tested = self.governance.as_ref()?.feature_level >= PROOF_LEVEL;
-        tested.then(|| now.saturating_sub(self.stop_path_proven_at))
+        self.governance.as_ref().map(|_| now.saturating_sub(self.stop_path_proven_at))
     }
 
     /// Whether the journal records approvals when they arrive. Otherwise the approvals are submitted

@@ -10,7 +10,7 @@ pub mod authenticator;
 use std::collections::BTreeSet;
 
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
+use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, LATEST_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1, GenesisV1, HumanKeyV1, Mode,
     ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1, ProtectionV1, RelyingPartyV1, ResourceScope, RiskClass,
@@ -19,7 +19,6 @@ use redlatch_types::records::{
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId};
 
 use crate::founding::{self, Terms};
-use crate::registry::{APPROVAL_LEVEL, SERVED_LEVEL};
 
 /// The parties of a development organism.
 #[derive(Debug, Clone)]
@@ -72,12 +71,12 @@ pub const GRANT_TTL_MS: u64 = 365 * 24 * redlatch_types::limits::HOUR_MS;
 
 /// Builds the genesis. Every agent gets one grant: A3, `land`, the repository's branches.
 pub fn genesis(parties: Parties) -> GenesisV1 {
-    genesis_at(parties, SERVED_LEVEL)
+    genesis_at(parties, LATEST_LEVEL)
 }
 
 /// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
 pub fn genesis_with(parties: Parties, checks: Vec<CheckV1>, protections: Vec<ProtectionV1>) -> GenesisV1 {
-    founding::genesis(Terms { checks, protections, ..terms(parties, SERVED_LEVEL) })
+    founding::genesis(Terms { checks, protections, ..terms(parties, LATEST_LEVEL) })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
@@ -93,7 +92,7 @@ pub const BENCH_REFS: &str = "refs/bench/";
 /// benchmark can measure the journal without the verifiers.
 pub fn genesis_for_benchmarks(parties: Parties) -> GenesisV1 {
     let bench_refs = ResourceScope { repository: parties.repository.clone(), ref_prefix: text(BENCH_REFS) };
-    let mut terms = terms(parties, SERVED_LEVEL);
+    let mut terms = terms(parties, LATEST_LEVEL);
     for grant in &mut terms.grants {
         grant.resource_environment_scope.push(bench_refs.clone());
     }

@@ -167,8 +167,6 @@ redlatch_types::planted_bugs! {
         AnybodyAsks,
         /// A planned change of the quorum's key ends open ballots at once.
         RotationEndsBallots,
-        /// A node becomes a learner below the feature level that allows promotions.
-        RejoinedTooEarly,
         /// A verifier's boot is counted after a later one.
         OlderBootCounted,
         /// Positive commands are accepted while the stop path is not proven.

@@ -38,8 +38,8 @@ struct Row {
     action: ActionClass,
     tier: Tier,
     risk: RiskClass,
-    /// The lowest feature level at which it may be proposed.
-    since: u64,
+    /// Decides nothing, but is part of [`registry_digest`], which stored intents name.
+    revision: u64,
     /// Who decides in POLICY_AUTONOMOUS and in FULL_AUTONOMY. In HUMAN_GATED persons decide.
     autonomous: [AuthorityVariant; 2],
     effects: &'static [Effect],
@@ -67,11 +67,11 @@ const fn row(
     action: ActionClass,
     tier: Tier,
     risk: RiskClass,
-    since: u64,
+    revision: u64,
     autonomous: [AuthorityVariant; 2],
     effects: &'static [Effect],
 ) -> Row {
-    Row { action, tier, risk, since, autonomous, effects }
+    Row { action, tier, risk, revision, autonomous, effects }
 }
 
 /// All actions. An action without a row is refused. Persons decide about persons' keys, the
@@ -87,26 +87,13 @@ const ROWS: &[Row] = &[
     row(ActionClass::ConstitutionAmend, Tier::A5, RiskClass::High,   2, [HUMAN,  QUORUM], GOVERN),
     row(ActionClass::ModeActivate,      Tier::A5, RiskClass::High,   2, [HUMAN,  QUORUM], GOVERN),
     row(ActionClass::GrantChange,       Tier::A4, RiskClass::High,   2, [HUMAN,  QUORUM], GOVERN),
-    row(ActionClass::RosterChange,      Tier::A4, RiskClass::High,   ROSTER_LEVEL, [HUMAN,  QUORUM], GOVERN),
+    row(ActionClass::RosterChange,      Tier::A4, RiskClass::High,   3, [HUMAN,  QUORUM], GOVERN),
     row(ActionClass::VerifierSetChange, Tier::A5, RiskClass::High,   4, [HUMAN,  HUMAN],  GOVERN),
     row(ActionClass::SubjectChange,     Tier::A4, RiskClass::High,   2, [HUMAN,  QUORUM], GOVERN),
     row(ActionClass::KeyChange,         Tier::A5, RiskClass::High,   2, [HUMAN,  HUMAN],  GOVERN),
     row(ActionClass::ResetFrozen,       Tier::A0, RiskClass::High,   2, [HUMAN,  HUMAN],  GOVERN),
     row(ActionClass::ResolveEffect,     Tier::A0, RiskClass::High,   2, [HUMAN,  HUMAN],  GOVERN),
 ];
-
-/// The lowest feature level at which nodes can join, be promoted, leave and come back.
-pub const ROSTER_LEVEL: u64 = 3;
-
-pub use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, BOOT_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
-
-/// The highest feature level that this build's journal supports.
-pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
-
-/// The feature level at which this build starts an organism. Its nodes serve every action of this
-/// level, from the client's call to the effect. A lower value than [`FEATURE_LEVEL`] means that the
-/// journal supports more than the services.
-pub const SERVED_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 
 /// Whether a mode allows a variant to decide an action. If it does not, the command is refused with
 /// `wrong_variant`.
@@ -147,12 +134,10 @@ fn ingress_allows(ingress: Ingress, action: ActionClass) -> bool {
 ///
 /// # Errors
 /// [`Refusal::UnknownAction`] if the registry has no row for this action, or if the ingress does not allow it.
-/// [`Refusal::FeatureLevel`] if the organism's level is below the row's level.
 pub fn classify(
     ingress: Ingress,
     payload: &ActionPayload,
     mode: Mode,
-    feature_level: u64,
     policy: &[PolicyEntry],
 ) -> Result<Classification, Refusal> {
     let action = payload.class();
@@ -161,9 +146,6 @@ pub fn classify(
         .find(|r| r.action == action)
         .filter(|_| ingress_allows(ingress, action) || Bug::AnyIngressServes.planted())
         .ok_or(Refusal::UnknownAction)?;
-    if feature_level < row.since {
-        return Err(Refusal::FeatureLevel);
-    }
     let default_variant = match mode {
         Mode::HumanGated => HUMAN,
         Mode::PolicyAutonomous => row.autonomous[0],
@@ -207,7 +189,7 @@ pub fn registry_digest() -> Digest {
     static DIGEST: LazyLock<Digest> = LazyLock::new(|| {
         let mut bytes = Vec::new();
         for row in ROWS {
-            bytes.extend((row.action, row.since, row.autonomous.to_vec()).to_canonical());
+            bytes.extend((row.action, row.revision, row.autonomous.to_vec()).to_canonical());
             bytes.extend((row.tier, row.risk, row.effects.to_vec()).to_canonical());
         }
         Digest::of(&bytes)
@@ -292,43 +274,24 @@ mod tests {
         for ingress in Ingress::ALL {
             for payload in payloads() {
                 for mode in Mode::ALL {
-                    for level in 0..=FEATURE_LEVEL {
-                        for clauses in [vec![], vec![clause()]] {
-                            let found = classify(*ingress, &payload, *mode, level, &clauses);
-                            let class = payload.class();
-                            match found {
-                                Ok(found) => {
-                                    classified += 1;
-                                    assert!(found.effects.contains(&Effect::SovereignMutation));
-                                    assert!(found.effects.contains(&Effect::CoordinationRecord));
-                                    assert!(mode_allows(*mode, class, found.variant), "{class}");
-                                    assert!(ingress_allows(*ingress, class));
-                                }
-                                Err(refusal) => {
-                                    assert!(matches!(refusal, Refusal::UnknownAction | Refusal::FeatureLevel))
-                                }
+                    for clauses in [vec![], vec![clause()]] {
+                        let found = classify(*ingress, &payload, *mode, &clauses);
+                        let class = payload.class();
+                        match found {
+                            Ok(found) => {
+                                classified += 1;
+                                assert!(found.effects.contains(&Effect::SovereignMutation));
+                                assert!(found.effects.contains(&Effect::CoordinationRecord));
+                                assert!(mode_allows(*mode, class, found.variant), "{class}");
+                                assert!(ingress_allows(*ingress, class));
                             }
+                            Err(refusal) => assert_eq!(refusal, Refusal::UnknownAction),
                         }
                     }
                 }
             }
         }
         assert!(classified > 100, "only {classified} classifications");
-    }
-
-    #[test]
-    fn serves_every_action_at_the_served_feature_level() {
-        let is_above_served_level = |class: ActionClass| {
-            let row = ROWS.iter().find(|row| row.action == class);
-            row.is_some_and(|row| row.since > SERVED_LEVEL)
-        };
-        for class in ActionClass::ALL {
-            assert!(!is_above_served_level(*class), "{class} must be served");
-        }
-        let verifiers = ActionPayload::VerifierSetChange(Vec::new());
-        let classify_at = |level| classify(Ingress::Cli, &verifiers, Mode::HumanGated, level, &[]);
-        assert_eq!(classify_at(ROSTER_LEVEL), Err(Refusal::FeatureLevel));
-        assert!(classify_at(SERVED_LEVEL).is_ok());
     }
 
     #[test]
@@ -366,7 +329,7 @@ mod tests {
     fn a_clause_decides_what_it_names_and_an_empty_list_names_nothing() {
         let land = payloads().remove(0);
         let mode = Mode::PolicyAutonomous;
-        let variant = |clauses: &[PolicyClauseV1]| classify(Ingress::Cli, &land, mode, 1, clauses).map(|c| c.variant);
+        let variant = |clauses: &[PolicyClauseV1]| classify(Ingress::Cli, &land, mode, clauses).map(|c| c.variant);
         assert_eq!(variant(&[]), Ok(AuthorityVariant::AgentQuorum));
         assert_eq!(variant(&[clause()]), Ok(AuthorityVariant::Policy));
         type Empty = fn(&mut PolicyClauseV1);
@@ -391,14 +354,14 @@ mod tests {
         let variant_of = |payload: usize, mode| {
             let payload = &payloads()[payload];
             let clauses = [everywhere.clone()];
-            classify(Ingress::Cli, payload, mode, 2, &clauses).map(|c| c.variant)
+            classify(Ingress::Cli, payload, mode, &clauses).map(|c| c.variant)
         };
         assert_eq!(variant_of(1, Mode::PolicyAutonomous), Ok(AuthorityVariant::Human));
         assert_eq!(variant_of(1, Mode::FullAutonomy), Ok(AuthorityVariant::Policy));
         let mode = &payloads()[5];
         assert!(mode.resource().covered_by(&everywhere.resource_environment_scope[2]), "{}", mode.resource());
         assert_eq!(variant_of(5, Mode::FullAutonomy), Ok(AuthorityVariant::AgentQuorum));
-        let human = classify(Ingress::Cli, &land, Mode::HumanGated, 1, &[clause()]);
+        let human = classify(Ingress::Cli, &land, Mode::HumanGated, &[clause()]);
         assert_eq!(human.map(|c| c.variant), Ok(AuthorityVariant::Human));
     }
 }

@@ -4,10 +4,9 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::LATEST_LEVEL;
+use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 

@@ -2,11 +2,10 @@
 //! landings for which the proposer asks persons.
 
 use redlatch_journal::decide::roster_after_step;
-use redlatch_journal::registry::{ADMISSION_LEVEL, MISSION_LEVEL};
 use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{DAY_MS, LATEST_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS, LATEST_LEVEL, MISSION_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 

@@ -4,7 +4,6 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_journal::registry::BOOT_LEVEL;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -55,16 +54,13 @@ fn accepts_one_boot_for_each_verifier_and_tick() {
 }
 
 #[test]
-fn refuses_boots_of_other_parties_and_below_the_feature_level() {
+fn refuses_boots_of_other_parties() {
     let mut world = World::new();
     // Another verifier, a node and the sentinel sign a claim in the name of the first verifier.
     for signer in [VERIFIERS[1].1, node_key(1), SENTINEL] {
         let claim = world.boot(signer, 1, "first");
         assert_eq!(world.refused(claim), Refusal::Unauthorized);
     }
-    let mut below = World::at_level(BOOT_LEVEL - 1);
-    let claim = below.boot(FIRST_VERIFIER_KEY, 1, "first");
-    assert_eq!(below.refused(claim), Refusal::FeatureLevel);
 }
 
 #[test]

@@ -98,14 +98,3 @@ fn below_their_level_served_paths_and_brains_leave_no_leaf() {
         assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }
-
-#[test]
-fn a_genesis_has_a_brain_only_from_its_level_on() {
-    for (level, is_accepted) in [(BRAIN_LEVEL - 1, false), (BRAIN_LEVEL, true)] {
-        let mut genesis = redlatch_journal::development::genesis_at(parties(), level);
-        genesis.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Brain, ..new_subject("brain", BRAIN) });
-        genesis.subjects.sort_by_key(|it| it.subject_id.clone());
-        let reply = World::before_genesis().apply(seal_genesis(&genesis)).reply;
-        assert_eq!(reply.is_ok(), is_accepted, "{reply:?}");
-    }
-}

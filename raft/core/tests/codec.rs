@@ -18,7 +18,7 @@ type History = fn(u64) -> World;
 
 /// The histories, each with its name and the lowest feature level at which it runs.
 pub(super) const HISTORIES: [(&str, u64, History); 8] = [
-    ("full", APPROVAL_LEVEL - 1, full_history),
+    ("full", FIRST_LEVEL, full_history),
     ("governed", APPROVAL_LEVEL, governed_history),
     ("mission", MISSION_LEVEL, mission_history),
     ("admission", ADMISSION_LEVEL, admission_history),
@@ -172,25 +172,4 @@ fn an_index_key_is_encoded_as_its_tag_and_its_identifiers() {
     for ((key, rest), tag) in keys.into_iter().zip(1u8..) {
         assert_eq!(key.to_bytes(), [vec![tag], rest].concat(), "{key:?}");
     }
-}
-// TEMP
-#[test]
-fn temp_dump() {
-    let mut found = BTreeMap::new();
-    for world in [
-        full_history(4),
-        old_governed(),
-        mission_history(8),
-        admission_history(9),
-        check_history(9),
-        drift_history(9),
-        evidence_history(9),
-        super::queue::old_queue(),
-    ] {
-        for (event, leaf) in world.events.iter().zip(&world.leaves) {
-            found.entry(event.word()).or_insert_with(|| leaf.clone());
-        }
-    }
-    std::fs::write("/tmp/wt/kit.leaves.hex", found.values().map(|it| hex::encode(it) + "\n").collect::<String>())
-        .unwrap();
 }

@@ -4,8 +4,8 @@
 //! then.
 
 use redlatch_journal::authority::HumanKey;
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_types::command::RawCommand;
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 

@@ -1,9 +1,9 @@
 //! Persons decline intents, and an intent ends once too few persons remain who could approve it.
 
 use redlatch_journal::authority::RecordedAnswer;
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 

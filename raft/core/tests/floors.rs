@@ -178,9 +178,9 @@ fn m1_i21_enforces_each_term_of_the_constitution() {
         ("too many clauses", Constitution, |g| {
             g.constitution.set_policy_clauses(vec![landing_clause(); limits::POLICY_CLAUSES_MAX + 1]);
         }),
-        ("level 0", Receipts, |g| g.feature_level = 0),
+        ("an unreleased level", Receipts, |g| g.feature_level = limits::FIRST_LEVEL - 1),
         ("an unsupported level", Receipts, |g| {
-            g.feature_level = redlatch_journal::registry::FEATURE_LEVEL + 1;
+            g.feature_level = redlatch_types::limits::LATEST_LEVEL + 1;
         }),
     ];
     for (case, stage, change) in breaks {

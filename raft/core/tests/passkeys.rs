@@ -4,11 +4,10 @@
 
 use redlatch_journal::development::{WEBAUTHN_RP_ID, genesis_at};
 use redlatch_journal::explain_answer;
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::webauthn::{AssertionRefused, CredentialKey};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::LATEST_LEVEL;
+use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -104,14 +103,9 @@ fn enrols_rs256_keys_from_level_7_on() {
     world.make_change(enrol(rs256_key()));
     assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
 
-    let genesis = |level| {
-        let mut parties = parties();
-        parties.human_keys.push(rs256_key());
-        seal_genesis(&genesis_at(parties, level))
-    };
-    let refusal = World::before_genesis().refused(genesis(APPROVAL_LEVEL - 1));
-    assert_eq!(refusal, Refusal::BadGenesis);
-    World::before_genesis().ok(genesis(APPROVAL_LEVEL));
+    let mut parties = parties();
+    parties.human_keys.push(rs256_key());
+    World::before_genesis().ok(seal_genesis(&genesis_at(parties, APPROVAL_LEVEL)));
 }
 
 #[test]

@@ -112,7 +112,6 @@ fn noticed_by(bug: Bug) -> fn() {
         Bug::HistoryRepeated => recovery::a_recovery_begins_a_later_history,
         Bug::NumbersRepeated => recovery::a_recovery_never_repeats_a_number,
         Bug::RevocationsForgotten => recovery::a_key_that_was_revoked_in_lost_leaves_stays_revoked,
-        Bug::RejoinedTooEarly => root::refuses_a_rejoin_below_the_feature_level_that_allows_promotions,
         Bug::OlderBootCounted => boot::refuses_a_boot_number_that_was_counted_before,
         Bug::StopPathUntested => proof::refuses_positive_steps_while_the_stop_path_is_not_proven,
         Bug::BuiltOnWhatIsUndone => rollback::m1_i34_refuses_changes_of_a_resource_with_an_open_rollback,
@@ -380,7 +379,6 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::NobodyLeft
         | Bug::EndedOnArrival
         | Bug::AnybodyAsks
-        | Bug::RejoinedTooEarly
         | Bug::OlderBootCounted
         | Bug::ClosedBeforeItsEnd
         | Bug::AddedBuildsUnchecked

@@ -6,7 +6,6 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
@@ -95,9 +94,6 @@ fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
         let pulse = world.pulse(time);
         assert_eq!(world.refused(pulse), Refusal::TimeStale);
     }
-    let mut below = World::at_level(PROOF_LEVEL - 1);
-    let pulse = below.pulse(now);
-    assert_eq!(below.refused(pulse), Refusal::FeatureLevel);
 }
 
 #[test]

@@ -101,20 +101,3 @@ fn a_request_stays_open_while_the_level_rises() {
         assert_replays(&world);
     }
 }
-// TEMP
-pub(super) fn old_queue() -> World {
-    let mut world = World::with_crew_at(9);
-    world.raise_level(10);
-    world.make_change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
-    world.make_change(revoke(&world, UNGRANTED));
-    let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, BASE), |_| {});
-    let intent = world.freeze_as("agent", &proposal).unwrap();
-    world.finish_landing(intent);
-    let [reviewed, first, _] = [(UNGRANTED, 2), ("agent", 4), ("agent", 4)].map(|(agent, it)| world.ask(agent, it));
-    world.carry_to(reviewed, "persons");
-    world.carry_to(first, "authorize");
-    world.send("gate", &QueueActV1::Retry(first, world.intent_of(first))).unwrap();
-    world.carry_to(first, "landed");
-    world.carry_to(reviewed, "landed");
-    world
-}

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use redlatch_journal::authority::RecordedAnswer;
-use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 

@@ -3,8 +3,7 @@
 use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::check_approval;
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID, genesis_at};
-use redlatch_journal::registry::APPROVAL_LEVEL;
-use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -135,14 +134,11 @@ fn writes_no_leaf_for_a_relying_party_below_its_feature_level() {
 }
 
 #[test]
-fn a_genesis_lists_relying_parties_only_from_their_feature_level_on() {
+fn a_development_genesis_lists_the_browser_as_a_relying_party() {
     let record = genesis_at(parties(), APPROVAL_LEVEL);
     let browser = relying_party(WEBAUTHN_RP_ID, &[BROWSER_ORIGIN]);
     assert_eq!(record.constitution.relying_parties, [browser]);
-    let below = GenesisV1 { feature_level: APPROVAL_LEVEL - 1, ..record.clone() };
-    let mut world = World::before_genesis();
-    assert_eq!(world.refused(seal_genesis(&below)), Refusal::BadGenesis);
-    world.ok(seal_genesis(&record));
+    World::before_genesis().ok(seal_genesis(&record));
 }
 
 const SERVED_SITE: &str = "ci.test";

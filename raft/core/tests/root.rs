@@ -5,10 +5,9 @@
 //! party. A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it
 //! fails then.
 
-use redlatch_types::limits::{CHECK_LEVEL, LATEST_LEVEL};
-use redlatch_journal::registry::{APPROVAL_LEVEL, FEATURE_LEVEL};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, GroundCause};
+use redlatch_types::limits::{APPROVAL_LEVEL, CHECK_LEVEL, LATEST_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -120,17 +119,17 @@ fn a_feature_is_proposed_only_once_every_node_supports_it() {
     assert_eq!(world.refused_change(change.clone()), Refusal::FeatureLevel);
     let support_of_all =
         |world: &World, level| (1..=3).map(|node| feature_support(world, node, level)).collect::<Vec<_>>();
-    let first_two_nodes = support_of_all(&world, FEATURE_LEVEL)[..2].to_vec();
+    let first_two_nodes = support_of_all(&world, LATEST_LEVEL)[..2].to_vec();
     assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(first_two_nodes)), Refusal::FeatureLevel);
-    let mut twice = support_of_all(&world, FEATURE_LEVEL);
+    let mut twice = support_of_all(&world, LATEST_LEVEL);
     twice[2] = twice[1].clone();
     assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(twice)), Refusal::StaleRoster);
-    let beyond = support_of_all(&world, FEATURE_LEVEL + 1);
+    let beyond = support_of_all(&world, LATEST_LEVEL + 1);
     assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(beyond)), Refusal::FeatureLevel);
-    let raise = RawCommand::RaiseFeatureLevel(support_of_all(&world, FEATURE_LEVEL));
+    let raise = RawCommand::RaiseFeatureLevel(support_of_all(&world, LATEST_LEVEL));
     world.ok(raise.clone());
     world.ok(raise);
-    assert_eq!(world.governance().feature_level, FEATURE_LEVEL);
+    assert_eq!(world.governance().feature_level, LATEST_LEVEL);
     world.freeze_change(change);
 }
 
@@ -368,17 +367,6 @@ fn refuses_to_replace_persons_below_the_feature_level_of_the_field() {
     let outcome = world.apply(act);
     assert_eq!(outcome.reply, Err(Refusal::FeatureLevel));
     assert_eq!(outcome.events, []);
-}
-
-#[test]
-pub(super) fn refuses_a_rejoin_below_the_feature_level_that_allows_promotions() {
-    let mut world = World::at_level(2);
-    let early = rejoin(&world, 3, 3);
-    assert_eq!(world.refused(early), Refusal::FeatureLevel);
-    let raise = RawCommand::RaiseFeatureLevel((1..=3).map(|n| feature_support(&world, n, 3)).collect());
-    world.ok(raise);
-    let command = rejoin(&world, 3, 3);
-    world.ok(command);
 }
 
 #[test]

@@ -16,11 +16,11 @@ use redlatch_base::config::{self, ExplicitSettings};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_journal::founding::{self, Terms};
-use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_journal::{EntryId, State};
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::command::RawCommand;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::pins::any_build;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
@@ -59,7 +59,7 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
         objectives: Vec::new(),
         grants: Vec::new(),
         policy_clauses: Vec::new(),
-        feature_level: SERVED_LEVEL,
+        feature_level: LATEST_LEVEL,
         checks: Vec::new(),
         protections: Vec::new(),
         evidence_rule: plan.evidence_rule.as_ref().map(evidence_rule).transpose()?,

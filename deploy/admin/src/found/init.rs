@@ -230,8 +230,7 @@ mod tests {
             });
             let clauses = &made.constitution.policy;
             let mode = Mode::PolicyAutonomous;
-            let level = made.feature_level;
-            let classified = classify(Ingress::Cli, &landing, mode, level, clauses);
+            let classified = classify(Ingress::Cli, &landing, mode, clauses);
             classified.expect("a known action").variant
         };
         assert_eq!(decided_by("refs/bench/1"), AuthorityVariant::Policy);

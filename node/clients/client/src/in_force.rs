@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::decide::reset_lowers;
 use redlatch_journal::evidence::Canary;
-use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
+use redlatch_journal::registry::{Classification, classify};
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
-use redlatch_types::limits::{TEAM_LEVEL, WORK_LEVEL};
+use redlatch_types::limits::{ADMISSION_LEVEL, LATEST_LEVEL, TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
     ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
@@ -160,9 +160,9 @@ impl InForce {
         let class = ActionClass::ResetFrozen;
         let mut keys_that_reset = self.human_keys.iter().filter(|it| self.may_decide(it, class));
         let limited =
-            keys_that_reset.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, FEATURE_LEVEL))?;
+            keys_that_reset.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, LATEST_LEVEL))?;
         Some(format!(
-            "at level {FEATURE_LEVEL}, a passkey of {} cannot change or reset the organism, because its site is not \
+            "at level {LATEST_LEVEL}, a passkey of {} cannot change or reset the organism, because its site is not \
              localhost; enrol a local one, or have the root sign redlatch root draft --allow served-passkeys",
             limited.subject_id
         ))
@@ -181,7 +181,7 @@ impl InForce {
         }
         let mode = self.epoch.active_mode;
         let clauses = &self.constitution.policy;
-        let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        let action = classify(Ingress::Cli, payload, mode, clauses).ok()?;
         let grants = self.grants.iter();
         let mut reaching =
             grants.filter(|(grant, _)| grant.subject_id == *subject && self.reaches(grant, payload, &action));

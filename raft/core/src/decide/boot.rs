@@ -11,7 +11,6 @@ use redlatch_types::{Refusal, Signed};
 use crate::authority::Authority;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
-use crate::registry::BOOT_LEVEL;
 
 /// Records a boot if its number (`generation`) is above the last number of the same vote key. A verifier that replaces
 /// another verifier has its own key, and so its own numbers. The journal accepts one boot for each verifier and
@@ -25,9 +24,6 @@ pub(super) fn count(state: &Authority, claim: &Signed<BootClaimV1>) -> Decision 
         .verifier_by_vote_key(claim.key())
         .filter(|verifier| verifier.verifier_id == record.verifier_id)
         .ok_or(Refusal::Unauthorized)?;
-    if governance.feature_level < BOOT_LEVEL {
-        return Err(Refusal::FeatureLevel);
-    }
     let accepted = Accepted::BootCounted(record.generation);
     if let Some(last) = state.boots.get(claim.key()) {
         let is_repeat = (last.generation, last.boot) == (record.generation, record.boot);

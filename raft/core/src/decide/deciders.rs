@@ -8,14 +8,13 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
-use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
+use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM, SafetyKernelV1,
 };
 
 use crate::authority::Governance;
 use crate::persons::can_hold_keys;
-use crate::registry::APPROVAL_LEVEL;
 
 /// Actions that persons must be able to decide in every mode. Without them an organism can never
 /// change again.

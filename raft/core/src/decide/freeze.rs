@@ -53,13 +53,8 @@ pub(super) fn compose(
     let governance = governance(state)?;
     let change = entry.filter(|it| approves_change(governance, it)).and_then(change_approval);
     let may_be_review = matches!(change, Some(ChangeApprovalV1::Review(..)));
-    let classified = classify(
-        proposal.ingress,
-        &proposal.payload,
-        governance.epoch.active_mode,
-        governance.feature_level,
-        &governance.constitution.policy,
-    )?;
+    let classified =
+        classify(proposal.ingress, &proposal.payload, governance.epoch.active_mode, &governance.constitution.policy)?;
     check_money(governance, &proposal.payload)?;
     // No grant applies to a forge account that the constitution maps to no subject, so persons decide.
     let classified = if entry.is_some_and(|it| it.request.is_of_unmapped_account()) {

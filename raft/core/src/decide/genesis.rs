@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS};
+use redlatch_types::limits::{APPROVAL_LEVEL, FIRST_LEVEL, LATEST_LEVEL, NODES_MAX, VERIFIER_SEATS};
 use redlatch_types::records::{ActorKind, GenesisV1, KeyConfirmationV1, Mode, OrganismKind, RosterV1, grants_digest};
 use redlatch_types::sign::check_key;
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, PublicKey, Refusal, Signed};
@@ -20,7 +20,6 @@ use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::persons::can_hold_keys;
 use crate::planted::Bug;
-use crate::registry::{APPROVAL_LEVEL, FEATURE_LEVEL};
 use crate::scope::Act;
 
 /// Accepts the genesis. It is the first command of a journal and is accepted once.
@@ -56,8 +55,8 @@ fn is_sound(genesis: &GenesisV1) -> bool {
         terms::constitution_holds(&genesis.constitution, &genesis.kernel, &genesis.roster),
         human_keys_are_sound(genesis),
         genesis.constitution.owner_rules().is_empty(),
-        (1..=FEATURE_LEVEL).contains(&genesis.feature_level),
-        later_records::genesis_is_readable(genesis),
+        (FIRST_LEVEL..=LATEST_LEVEL).contains(&genesis.feature_level),
+        later_records::has_only_founding_records(genesis),
         relying_parties::are_sound(&genesis.constitution),
         genesis.feature_level < APPROVAL_LEVEL || relying_parties::first_is_sound(&genesis.constitution),
         keys_are_distinct(genesis),

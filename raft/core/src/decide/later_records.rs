@@ -10,8 +10,9 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, FOUNDED_RULE_LEVEL, NOTE_LEVEL,
-    QUEUE_LEVEL, RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL, SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, CLOSING_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL,
+    FOUNDED_RULE_LEVEL, MISSION_LEVEL, NOTE_LEVEL, QUEUE_LEVEL, RELEASE_BUILD_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
+    SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
@@ -23,7 +24,6 @@ use redlatch_types::records::{
 use crate::admit::Command;
 use crate::admit::RunnerStatement;
 use crate::authority::Authority;
-use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL, MISSION_LEVEL};
 use crate::webauthn::{CredentialKey, check_ignored_parts};
 
 /// Refuses a command if the organism's feature level is below that of a field in it.
@@ -353,63 +353,12 @@ fn has_later_approval(command: &Command) -> bool {
     })
 }
 
-/// Whether builds of the genesis' own feature level can read the genesis. At no level may a genesis have admissions,
-/// because the parties of a founding have certificates. It may have no blocks either, because persons ratify each
-/// block.
-pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
+/// Whether a genesis has nothing that only persons can add later: no admissions, because the parties of a founding have
+/// certificates, no blocks, and no renewed or restored grants.
+pub(super) fn has_only_founding_records(genesis: &GenesisV1) -> bool {
     let has_admissions =
         genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission_optional.is_some());
-    if has_admissions || !genesis.constitution.blocks.is_empty() || genesis.grants.iter().any(is_later_grant) {
-        return false;
-    }
-    if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
-        return false;
-    }
-    if genesis.feature_level < SCOPE_LEVEL && genesis.constitution.checks.iter().any(has_check_terms) {
-        return false;
-    }
-    if genesis.feature_level < TEAM_LEVEL && genesis.constitution.checks.iter().any(CheckV1::is_of_team_level) {
-        return false;
-    }
-    if genesis.feature_level < QUEUE_LEVEL && has_queue_rules(&genesis.constitution) {
-        return false;
-    }
-    let has_evidence = genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
-    if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
-        return false;
-    }
-    if genesis.feature_level < SERVICE_BUILDS_LEVEL && !genesis.roster.builds.services.is_empty() {
-        return false;
-    }
-    if genesis.feature_level < FOUNDED_RULE_LEVEL && genesis.kernel.evidence_rule_required {
-        return false;
-    }
-    if genesis.feature_level < RELEASE_BUILD_LEVEL
-        && has_later_release(genesis.constitution.evidence_optional.as_deref())
-    {
-        return false;
-    }
-    let mut releases = genesis.constitution.evidence_optional.iter().flat_map(|it| &it.releases);
-    if !releases.all(|it| it.has_specs_known_at(genesis.feature_level)) {
-        return false;
-    }
-    let has_brain = !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);
-    if genesis.feature_level < BRAIN_LEVEL && has_brain {
-        return false;
-    }
-    if genesis.feature_level < FORGE_LEVEL && !genesis.constitution.protections.is_empty() {
-        return false;
-    }
-    if genesis.feature_level < CALL_LEVEL && !genesis.constitution.reserved_resources.is_empty() {
-        return false;
-    }
-    if genesis.feature_level < MISSION_LEVEL && !genesis.constitution.mission_refs.is_empty() {
-        return false;
-    }
-    genesis.feature_level >= APPROVAL_LEVEL
-        || !(lists_relying_parties(&genesis.constitution)
-            || has_added_pins(&genesis.roster)
-            || genesis.human_keys.iter().any(names_relying_party))
+    !has_admissions && genesis.constitution.blocks.is_empty() && !genesis.grants.iter().any(is_later_grant)
 }
 
 fn lists_relying_parties(constitution: &ConstitutionV1) -> bool {

@@ -7,7 +7,10 @@
 //! An action is *lawful* if the kernel and the constitution allow it. Most violations are refused as `KernelFloor`.
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::{CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX, TEAM_LEVEL};
+use redlatch_types::limits::{
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX,
+    TEAM_LEVEL,
+};
 use redlatch_types::records::{
     ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
     HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, RepeatRule,
@@ -24,7 +27,6 @@ use crate::evolve::evolve;
 use crate::guard::{ensure, governance, require};
 use crate::persons::can_hold_keys;
 use crate::planted::Bug;
-use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL};
 use crate::webauthn::CredentialKey;
 
 /// Refuses `payload`, proposed by `proposer`, unless it is well formed and lawful now.

@@ -11,7 +11,6 @@ use redlatch_types::{Refusal, Signed};
 use super::check_signer;
 use crate::authority::Authority;
 use crate::guard::{Decision, governance};
-use crate::registry::PROOF_LEVEL;
 
 /// Records a proof of the stop path. The sentinel signs `pulse`, and the actuator signs in `heard` that it has received
 /// that pulse.
@@ -21,9 +20,6 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulseV1>, heard: &Sign
     check_signer(governance, heard, &governance.roster.actuator.key)?;
     if heard.record().pulse_digest != pulse.digest() {
         return Err(Refusal::CandidateMismatch);
-    }
-    if governance.feature_level < PROOF_LEVEL {
-        return Err(Refusal::FeatureLevel);
     }
     let as_of = pulse.record().state_time;
     let now = state.clock.state_time;

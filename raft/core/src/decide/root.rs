@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
     ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1, RootActV1, Seat,
@@ -23,7 +23,6 @@ use crate::evolve::evolve;
 use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
-use crate::registry::{FEATURE_LEVEL, ROSTER_LEVEL};
 use crate::scope::Act;
 
 /// Decides an act that the offline root key has signed. The act replaces the kernel and the roster, and also the
@@ -185,7 +184,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
         return Ok((Vec::new(), accepted));
     }
     fence(state, Act::Organism)?;
-    if level < governance.feature_level || level > FEATURE_LEVEL {
+    if level < governance.feature_level || level > LATEST_LEVEL {
         return Err(Refusal::FeatureLevel);
     }
     // Until every node has signed, a node of release 1.1.0 may decide this command too. It knows no level above 11.
@@ -215,8 +214,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     Ok((vec![Event::FeatureLevelRaised(level, envelopes)], accepted))
 }
 
-/// Turns a node that has lost its disk into a learner. The node votes again after its next promotion. Below the feature
-/// level that allows promotions this is refused, because the node would lose its vote for good.
+/// Turns a node that has lost its disk into a learner. The node votes again after its next promotion.
 pub(super) fn rejoin(state: &Authority, rejoin: &Signed<RejoinV1>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, rejoin.scope())?;
@@ -225,8 +223,6 @@ pub(super) fn rejoin(state: &Authority, rejoin: &Signed<RejoinV1>) -> Decision {
     if node.record_key != *rejoin.key() || record.record_key != node.record_key {
         return Err(Refusal::Unauthorized);
     }
-    let supported = governance.feature_level >= ROSTER_LEVEL;
-    require(supported, Refusal::FeatureLevel, Bug::RejoinedTooEarly)?;
     let accepted = Accepted::Rejoined(record.node_id);
     if node.seat == Seat::Learner {
         return Ok((Vec::new(), accepted));

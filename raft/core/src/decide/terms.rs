@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{
-    CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL,
+    APPROVAL_LEVEL, CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX, SCOPES_MAX,
+    TEAM_LEVEL,
 };
 use redlatch_types::records::{
     AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
@@ -18,7 +19,7 @@ use redlatch_types::{Canonical, Digest, Refusal};
 use super::relying_parties;
 use crate::authority::Governance;
 use crate::planted::Bug;
-use crate::registry::{APPROVAL_LEVEL, registry_digest};
+use crate::registry::registry_digest;
 
 /// The reserved name of the organism's owner. An intent without a grant, which persons decide, names this subject as
 /// the source of its authority.

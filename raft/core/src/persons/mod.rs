@@ -8,7 +8,7 @@ mod tally;
 
 use std::collections::BTreeSet;
 
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{APPROVAL_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{ActionPayload, ClientIdentityV1, HumanKeyV1, RedScope, SovereignActionIntentV1};
 use redlatch_types::{Refusal, SubjectId};
 
@@ -19,7 +19,6 @@ pub(crate) use tally::{Tally, members_among};
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
-use crate::registry::APPROVAL_LEVEL;
 
 /// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a further client of a person cannot hold
 /// keys, because that person could then approve twice.

@@ -91,7 +91,7 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let rules = &governance.constitution;
     let payload = ActionPayload::Land(request.land.clone());
     let mode = governance.epoch.active_mode;
-    let classified = classify(request.ingress, &payload, mode, governance.feature_level, &rules.policy);
+    let classified = classify(request.ingress, &payload, mode, &rules.policy);
     let Ok(classified) = classified else {
         return Decider::default();
     };

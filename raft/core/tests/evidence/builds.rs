@@ -49,7 +49,17 @@ fn below_their_level_builds_leave_no_leaf() {
 }
 
 #[test]
-fn a_genesis_and_a_recovery_can_list_builds_from_their_level_on() {
+fn a_genesis_lists_builds_in_ascending_order() {
+    for (builds, is_accepted) in [(of_nodes(&[1, 2]), true), (of_nodes(&[2, 1]), false), (of_services(&[2, 1]), false)]
+    {
+        let mut genesis = development_genesis();
+        genesis.roster.builds = builds;
+        assert_eq!(World::before_genesis().apply(seal_genesis(&genesis)).reply.is_ok(), is_accepted);
+    }
+}
+
+#[test]
+fn a_recovery_can_list_builds_from_their_level_on() {
     for (level, builds, is_accepted) in [
         (EVIDENCE_LEVEL, of_nodes(&[1, 2]), true),
         (EVIDENCE_LEVEL, of_nodes(&[2, 1]), false),
@@ -58,10 +68,6 @@ fn a_genesis_and_a_recovery_can_list_builds_from_their_level_on() {
         (SERVICE_BUILDS_LEVEL, of_services(&[2, 1]), false),
         (SERVICE_BUILDS_LEVEL - 1, of_services(&[1, 2]), false),
     ] {
-        let mut genesis = genesis_at(parties(), level);
-        genesis.roster.builds = builds.clone();
-        assert_eq!(World::before_genesis().apply(seal_genesis(&genesis)).reply.is_ok(), is_accepted);
-
         let mut world = World::at_level(level);
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();

@@ -79,12 +79,4 @@ fn below_its_level_a_specification_gets_the_refusals_of_earlier_builds() {
     let order = EvidenceActV1::OrderBuild(Box::new(manifest.order()));
     assert_eq!(world.attest("agent", &order), Err(Refusal::Incomplete));
     World::with_measurers().make_change(rule());
-
-    for (level, is_accepted) in [(TEAM_LEVEL, true), (TEAM_LEVEL - 1, false)] {
-        let mut genesis = genesis_at(parties(), level);
-        let mut rule = small_rule();
-        with_spec(&mut rule.releases[0]);
-        genesis.constitution.evidence_optional = Some(Box::new(rule));
-        assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
-    }
 }

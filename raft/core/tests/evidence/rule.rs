@@ -111,11 +111,9 @@ fn below_its_level_evidence_leaves_no_leaf_and_an_upgrade_keeps_open_intents() {
 }
 
 #[test]
-fn a_production_genesis_can_have_a_valid_rule_from_its_level_on() {
-    for (level, canary_actions, is_accepted) in
-        [(EVIDENCE_LEVEL, 1, true), (EVIDENCE_LEVEL, 0, false), (EVIDENCE_LEVEL - 1, 1, false)]
-    {
-        let mut genesis = genesis_at(parties(), level);
+fn a_production_genesis_can_have_a_valid_rule() {
+    for (canary_actions, is_accepted) in [(1, true), (0, false)] {
+        let mut genesis = development_genesis();
         genesis.constitution.evidence_optional =
             Some(Box::new(EvidenceRuleV1 { canary_actions, ..EvidenceRuleV1::new(Vec::new()) }));
         let mut world = World::before_genesis();

@@ -143,16 +143,6 @@ fn a_stopped_runner_cannot_fail_a_build() {
 }
 
 #[test]
-fn a_genesis_has_builders_only_from_their_level_on() {
-    for (level, is_accepted) in [(RELEASE_BUILD_LEVEL, true), (RELEASE_BUILD_LEVEL - 1, false)] {
-        let (mut genesis, mut rule) = (genesis_at(parties(), level), small_rule());
-        with_builders(&mut rule.releases[0]);
-        genesis.constitution.evidence_optional = Some(Box::new(rule));
-        assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), is_accepted);
-    }
-}
-
-#[test]
 fn no_runner_builds_under_a_stop() {
     for scope in ["repository:repo", "subject:agent", "subject:runner"] {
         let (mut world, manifest) = built_by(&[]);

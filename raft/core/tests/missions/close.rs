@@ -1,9 +1,8 @@
 //! How missions end, and what no mission may do.
 
 use redlatch_journal::development::genesis_at;
-use redlatch_journal::registry::MISSION_LEVEL;
 use redlatch_types::event::Event;
-use redlatch_types::limits::TEAM_LEVEL;
+use redlatch_types::limits::{MISSION_LEVEL, TEAM_LEVEL};
 
 use super::*;
 

@@ -153,11 +153,10 @@ impl Proposer {
 /// Finds a landing that a policy clause decides, and that a grant of the subject covers.
 fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Option<ActionPayload> {
     let mode = in_force.epoch.active_mode;
-    let level = in_force.feature_level;
     let clauses = &in_force.constitution.policy;
     let scopes = in_force.constitution.policy_clauses().flat_map(|it| &it.resource_environment_scope);
     scopes.map(landing).find(|payload| {
-        let action = classify(Ingress::Cli, payload, mode, level, clauses);
+        let action = classify(Ingress::Cli, payload, mode, clauses);
         action.is_ok_and(|it| it.variant == AuthorityVariant::Policy) && in_force.grant(subject, payload, now).is_some()
     })
 }

@@ -239,38 +239,3 @@ impl World {
         RawCommand::ReportGate(Envelope::seal(self.scope(), &key(n), report))
     }
 }
-// TEMP
-pub fn old_governed() -> World {
-    let mut world = World::before_genesis();
-    let mut record = genesis_at(parties(), 4);
-    // Start below the level to which the history raises it.
-    record.feature_level = redlatch_journal::registry::ROSTER_LEVEL;
-    world.ok(seal_genesis(&record));
-    world.tick(START + 1_000);
-    world.raise_level(6);
-    let pulse = world.pulse(world.now());
-    world.ok(pulse);
-    let boot = world.boot(VERIFIERS[0].1, 1, "first");
-    world.ok(boot);
-    let confirmations = world.key_confirmations(|_, _| {});
-    world.ok(RawCommand::ActivateQuorumKey(confirmations));
-    let change = world.amendment(|c| c.policy_clauses = vec![landing_clause()]);
-    world.make_change(change);
-    resolved_effect(&mut world);
-    world.make_change(enrol(new_subject("new", 60)));
-    let second_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
-    world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(second_key))));
-    let change = world.promotion(|_| {});
-    world.make_change(change);
-    let red = Outbox::new().red(&world, &RedScope::Everything);
-    let latch = world.latch(red);
-    world.stop(latch);
-    world.make_change(reset(&[1]));
-    world.raise_level(7);
-    rosters(&mut world);
-    declined(&mut world);
-    let act = root_act(&world, |a| a.old_outbox_root_optional = world.state.authority.outbox.root);
-    let act = sealed_root_act(&world, &act, ROOT);
-    world.ok(act);
-    world
-}

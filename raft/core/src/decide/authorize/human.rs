@@ -32,7 +32,7 @@ use crate::summary::summary;
 /// subjects could use up the few challenges that an intent may have for each person. From [`APPROVAL_LEVEL`] on, a
 /// person who already has an open challenge gets the same challenge again, if it leaves enough time.
 ///
-/// [`APPROVAL_LEVEL`]: crate::registry::APPROVAL_LEVEL
+/// [`APPROVAL_LEVEL`]: redlatch_types::limits::APPROVAL_LEVEL
 pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientCommand<ChallengeRequestV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),

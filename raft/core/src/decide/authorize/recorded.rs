@@ -10,7 +10,7 @@
 //! The person's authenticator has one signature counter for both approvals. So the journal compares the counter when an
 //! approval arrives, and not again when it decides. Recorded answers also survive a change of the leader.
 //!
-//! [`APPROVAL_LEVEL`]: crate::registry::APPROVAL_LEVEL
+//! [`APPROVAL_LEVEL`]: redlatch_types::limits::APPROVAL_LEVEL
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;

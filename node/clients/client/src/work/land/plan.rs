@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use redlatch_journal::registry::{FEATURE_LEVEL, classify};
+use redlatch_journal::registry::classify;
 use redlatch_types::records::{AuthorityVariant, LandPayload, ProposalV1, PullRequestV1};
 use redlatch_types::{Digest, IntentDigest, Name, SubjectId};
 
@@ -40,7 +40,7 @@ impl Caller {
         let mode = self.rules.epoch.active_mode;
         let payload = &proposal.payload;
         let clauses = &self.rules.constitution.policy;
-        let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        let action = classify(proposal.ingress, payload, mode, clauses).ok()?;
         // Where paths have owners, persons decide in place of a policy.
         if action.variant == AuthorityVariant::Policy && self.rules.constitution.has_owned_paths(payload) {
             return Some(AuthorityVariant::Human);
