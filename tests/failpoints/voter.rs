@@ -60,7 +60,7 @@ impl Evaluator for ApproveAll {
     }
 
     fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        let report = Report { seen: vec!["this evaluator approves everything".to_owned()], against: Vec::new() };
+        let report = Report { seen: vec!["this evaluator approves everything".to_owned()], ..Report::default() };
         Box::pin(async move { Ok(report) })
     }
 }

@@ -256,6 +256,7 @@ fn finding_lines(findings: &FindingsV1) -> Vec<v1::ProgressFinding> {
         evaluator: finding.evaluator.to_string(),
         verdict: finding.verdict.to_string(),
         sentences: finding.sentences.iter().map(ToString::to_string).collect(),
+        is_only_too_large: finding.is_only_too_large,
     };
     findings.findings.iter().map(line).collect()
 }

@@ -1,28 +1,18 @@
 //! A host and a port that a command in a sandbox may reach.
 //!
-//! Records store endpoints in lists of [`Name`]s. A name has at most 64 characters, and released programs cannot read a
-//! longer one. So a longer endpoint is split into several *entries* of the form `TAG/NUMBER/PART`, which may appear in
-//! the list in any order. The *tag* is the start of the digest of the whole endpoint, and shows which entries belong
-//! together. Earlier builds do not recognise such an entry as an endpoint, so their proxy permits nothing for it.
+//! Records list endpoints as *entries*. A long endpoint takes several, so read and write such a list only here.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::bytes::Digest;
 use crate::ids::Name;
-use crate::limits::NAME_LEN_MAX;
+use crate::stored::hosts::{entries_of, read_all};
 
 /// The port of an endpoint that is written without a port.
 const HTTPS_PORT: u16 = 443;
 /// Most characters of a host's name in the DNS.
-const HOST_LEN_MAX: usize = 253;
-/// Characters of the tag that the entries of a long endpoint share.
-const TAG_LEN: usize = 12;
-/// Characters of a long endpoint in one entry. The entry also has the tag, one digit and two slashes.
-const PART_LEN: usize = NAME_LEN_MAX - TAG_LEN - 3;
-/// Most entries of one endpoint.
-pub(crate) const ENTRIES_MAX: usize = (HOST_LEN_MAX + "/65535".len()).div_ceil(PART_LEN);
+pub(crate) const HOST_LEN_MAX: usize = 253;
 
 /// A host and a port. A person writes `example.org` for port 443, or `example.org:8443` for another port. A [`Name`]
 /// cannot contain a colon, so records store the latter as `example.org/8443`.
@@ -30,8 +20,6 @@ pub(crate) const ENTRIES_MAX: usize = (HOST_LEN_MAX + "/65535".len()).div_ceil(P
 pub struct Endpoint {
     /// `HOST/PORT`, or only `HOST` if the port is 443.
     text: String,
-    /// The endpoint's first entry in a record.
-    name: Name,
     port: u16,
 }
 
@@ -54,65 +42,11 @@ impl Endpoint {
         self.port
     }
 
-    /// Returns the endpoint's first entry in a record. That is the whole endpoint only if it is short. To store a long
-    /// endpoint, use all of its [`entries`](Endpoint::entries).
-    pub fn into_name(self) -> Name {
-        self.name
-    }
-
     /// Returns the entries that store this endpoint in a record's list. One entry is enough if the endpoint fits into a
     /// [`Name`].
     pub fn entries(&self) -> Vec<Name> {
         entries_of(&self.text).unwrap_or_default()
     }
-}
-
-/// Splits the text of an endpoint into entries. Returns `None` if the text has a character that names do not allow.
-fn entries_of(text: &str) -> Option<Vec<Name>> {
-    if text.len() <= NAME_LEN_MAX {
-        return Some(vec![Name::new(text).ok()?]);
-    }
-    let digest = Digest::of(text.as_bytes());
-    let parts = text.as_bytes().chunks(PART_LEN).enumerate();
-    let entry =
-        |(number, part)| format!("{:.TAG_LEN$}/{number}/{}", hex::encode(digest.0), String::from_utf8_lossy(part));
-    parts.map(|it| Name::new(&entry(it)).ok()).collect()
-}
-
-/// Splits an entry `TAG/NUMBER/PART` of a long endpoint into its tag and its part. Returns `None` for any other entry.
-fn as_part(entry: &Name) -> Option<(&str, &str)> {
-    let (tag, rest) = entry.as_str().split_once('/')?;
-    let (_number, part) = rest.split_once('/')?;
-    Some((tag, part))
-}
-
-/// Whether a record's list has a part of a long endpoint.
-pub fn has_long(entries: &[Name]) -> bool {
-    entries.iter().any(|it| as_part(it).is_some())
-}
-
-/// Reads the endpoint whose first entry is `first`. Returns `None` if `first` is not the first entry of a valid
-/// endpoint, or if the entries with its tag in `list` are not exactly the entries of that endpoint.
-fn read_from(first: &Name, list: &BTreeSet<&Name>) -> Option<Endpoint> {
-    let endpoint_entries = match as_part(first) {
-        Some((tag, _)) => {
-            list.iter().copied().filter(|it| as_part(it).is_some_and(|(other, _)| other == tag)).collect()
-        }
-        None => vec![first],
-    };
-    let text = String::from_iter(endpoint_entries.iter().map(|it| as_part(it).map_or(it.as_str(), |(_, part)| part)));
-    text.parse().ok().filter(|it: &Endpoint| it.name == *first && it.entries().iter().eq(endpoint_entries))
-}
-
-/// Reads the endpoints of a record's list, in the order of their first entries. An entry that belongs to no endpoint is
-/// returned as an `Err`.
-pub fn read_all<'a>(entries: impl IntoIterator<Item = &'a Name>) -> Vec<Result<Endpoint, &'a Name>> {
-    let entries = Vec::from_iter(entries);
-    let list = BTreeSet::from_iter(entries.iter().copied());
-    let read = Vec::from_iter(entries.into_iter().map(|it| read_from(it, &list).ok_or(it)));
-    // The later entries of a long endpoint are errors so far, because no endpoint begins with them. Drop those errors.
-    let used = BTreeSet::from_iter(read.iter().flatten().flat_map(Endpoint::entries));
-    read.into_iter().filter(|it| !matches!(it, Err(entry) if used.contains(*entry))).collect()
 }
 
 /// Converts the hosts that a person has typed into the entries of a record: ascending, and without repeats.
@@ -141,8 +75,8 @@ impl FromStr for Endpoint {
             return Err(bad());
         }
         let text = if port == HTTPS_PORT { host } else { format!("{host}/{port}") };
-        let name = entries_of(&text).into_iter().flatten().next().ok_or_else(bad)?;
-        Ok(Endpoint { text, name, port })
+        entries_of(&text).ok_or_else(bad)?;
+        Ok(Endpoint { text, port })
     }
 }
 
@@ -158,7 +92,7 @@ mod tests {
 
     #[test]
     fn each_endpoint_has_one_name() {
-        let name = |text: &str| text.parse::<Endpoint>().ok().map(|it| it.into_name().to_string());
+        let name = |text: &str| text.parse::<Endpoint>().ok().map(|it| it.entries()[0].to_string());
         for (text, expected) in [("A.example.:443", "a.example"), ("a:080", "a/80"), ("a/80", "a/80")] {
             assert_eq!(name(text).as_deref(), Some(expected));
         }

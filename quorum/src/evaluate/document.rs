@@ -148,6 +148,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         redefined_checks: list(text),
         marked_notes: |_| Value::Null,
         typed_notes: |_| Value::Null,
+        feature_level_optional: |_| Value::Null,
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -157,7 +158,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         pull_request_optional: optional(pull_request),
     })(it);
     written["weakened_checks"] = warnings(it);
-    without(written, &["marked_notes", "typed_notes"])
+    without(written, &["marked_notes", "typed_notes", "feature_level"])
 }
 
 /// Lists the warnings among the intent's notes, each with its check and its reason.

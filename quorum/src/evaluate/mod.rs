@@ -128,8 +128,7 @@ pub trait Evaluator: Send + Sync + 'static {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>>;
 }
 
-/// An evaluator adds this sentence to the end of `Report::seen` if it objects only to the size of a change. The landing
-/// queue looks for a finding whose last sentence begins with the same word, and then lets persons decide.
+/// The last sentence of a finding that objects only to the size. Below feature level 12, git gates read its first word.
 const ONLY_TOO_LARGE: &str = "size: nothing else speaks against the change";
 
 /// The result of one evaluator.
@@ -139,22 +138,21 @@ pub struct Report {
     pub seen: Vec<String>,
     /// Reasons to reject. If there are none, the evaluator approves.
     pub against: Vec<String>,
+    /// Whether every reason to reject is the size of the change.
+    pub is_only_too_large: bool,
 }
 
 impl Report {
     /// A report with one reason to reject.
     pub fn against(reason: impl Into<String>) -> Report {
-        Report { seen: Vec::new(), against: vec![reason.into()] }
-    }
-
-    fn is_only_too_large(&self) -> bool {
-        self.seen.last().is_some_and(|it| it == ONLY_TOO_LARGE) && !self.against.is_empty()
+        Report { against: vec![reason.into()], ..Report::default() }
     }
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
-    fn finding(mut self, evaluator: Name) -> FindingV1 {
-        // Shorten the reasons, so that the cut below keeps `ONLY_TOO_LARGE` as the last sentence.
-        if self.is_only_too_large() {
+    fn finding(mut self, evaluator: Name, case: &Case) -> FindingV1 {
+        if self.is_only_too_large {
+            self.seen.push(ONLY_TOO_LARGE.to_owned());
+            // Shorten the reasons, so that the cut below keeps that sentence.
             self.against.truncate(SENTENCES_MAX.saturating_sub(self.seen.len()));
         }
         let verdict =
@@ -165,6 +163,8 @@ impl Report {
         if count > SENTENCES_MAX {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
-        FindingV1 { evaluator, verdict, sentences }
+        // A node of release 1.1.0 cannot read this member.
+        let is_only_too_large = self.is_only_too_large && case.intent().feature_level_optional.is_some();
+        FindingV1 { evaluator, verdict, sentences, is_only_too_large }
     }
 }

@@ -159,7 +159,7 @@ impl Panel {
         let evaluators = self.evaluators_of(class);
         let (mut findings, objections) = self.run(evaluators, case, verifier_id, metrics).await;
         if evaluators.is_empty() {
-            findings.findings.push(no_evaluator(class));
+            findings.findings.push(no_evaluator(class, case));
         }
         let strongest = objections.into_iter().max();
         if strongest == Some(Objection::Timeout) {
@@ -215,7 +215,7 @@ impl Panel {
         let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
         let report = world::timeout(self.deadline, builder.evaluate(case)).await.map_err(|_| "no result in time")??;
-        let findings = vec![report.finding(builder.name())];
+        let findings = vec![report.finding(builder.name(), case)];
         Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
@@ -242,14 +242,14 @@ impl Panel {
                 let started = Monotonic::now();
                 let (report, objection) = evaluation.await;
                 metrics.record_evaluation(&it.name(), started.elapsed());
-                let finding = report.finding(it.name());
+                let finding = report.finding(it.name(), case);
                 let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
                 (finding, objection)
             }
         });
         let (mut findings, mut objections): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
         if needs_builder && self.builder.is_none() {
-            findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }));
+            findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }, case));
             objections.push(Some(Objection::Fault));
         }
         let objections = objections.into_iter().flatten().collect();
@@ -258,9 +258,9 @@ impl Panel {
 }
 
 /// The finding for something that no evaluator judges.
-fn no_evaluator(what: impl std::fmt::Display) -> FindingV1 {
+fn no_evaluator(what: impl std::fmt::Display, case: &Case) -> FindingV1 {
     let name = Name::new("panel").expect("a name");
-    Report::against(format!("no evaluator is configured for {what}")).finding(name)
+    Report::against(format!("no evaluator is configured for {what}")).finding(name, case)
 }
 
 /// Runs an evaluator in its own task, so that a panic becomes a report. Returns the report, and the kind of objection
@@ -306,7 +306,7 @@ mod tests {
         fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
             Box::pin(async move {
                 match self.0 {
-                    "approves" => Ok(Report { seen: vec!["looked".into()], against: vec![] }),
+                    "approves" => Ok(Report { seen: vec!["looked".into()], ..Report::default() }),
                     "rejects" => Ok(Report::against("too large")),
                     "blind" => Ok(Report::default()),
                     "fails" | "gives-up" => Err("no disk".into()),

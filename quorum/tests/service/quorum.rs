@@ -93,7 +93,7 @@ impl Evaluator for FixedEvaluator {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
         self.evaluated_cases.lock().unwrap().push(case.clone());
         let report = match self.against {
-            None => Report { seen: vec!["it is good".into()], against: vec![] },
+            None => Report { seen: vec!["it is good".into()], ..Report::default() },
             Some(reason) => Report::against(reason),
         };
         Box::pin(async move {

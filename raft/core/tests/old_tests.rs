@@ -2,7 +2,7 @@
 
 use redlatch_journal::summary::summary;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL, SCOPE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -49,4 +49,57 @@ fn refuses_a_statement_about_tests_below_its_level_or_without_test_paths() {
         assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply.err(), Some(refusal));
         assert!(level >= SCOPE_LEVEL || world.leaves.len() == leaves, "earlier builds write no leaf");
     }
+}
+
+/// A world at this level in which the check of a landing is requested.
+fn awaiting_check(level: u64) -> (World, ProposalV1) {
+    let mut world = World::with_check_at(level);
+    let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
+    let request = world.request_check(&proposal);
+    world.ok(request);
+    (world, proposal)
+}
+
+#[test]
+fn a_sentence_among_the_findings_is_a_note_only_at_level_11() {
+    let as_sentence: fn(&mut GateReceiptV1) = |it| it.verdict_and_findings.findings.push(Text::lossy("weakened: a"));
+    let as_note: fn(&mut GateReceiptV1) = |it| {
+        let notes = CheckNotesV1 { redefinition_optional: None, weakenings: vec![TestFinding::lossy("a")] };
+        it.check_optional.as_mut().expect("a named check").notes_optional = Some(notes);
+    };
+    for (level, sign, is_weakened) in [
+        (TEAM_LEVEL, as_sentence, true),
+        (TEAM_LEVEL, as_note, true),
+        (LATEST_LEVEL, as_sentence, false),
+        (LATEST_LEVEL, as_note, true),
+    ] {
+        let mut world = World::with_check_at(level);
+        let proposal = world.checked(world.proposal("agent", MAIN, NO_COMMIT, 1), sign);
+        let digest = world.freeze_as("agent", &proposal).unwrap();
+        let intent = world.intent(digest);
+        assert_eq!(intent.required_authority_variant == AuthorityVariant::Human, is_weakened, "{level}");
+        assert_eq!(summary(&intent, &digest).contains("WEAKENS the tests of check: unit: a"), is_weakened, "{level}");
+    }
+}
+
+/// Otherwise a runner of release 1.1.0 could report a weakened test, and the journal would overlook it.
+#[test]
+fn refuses_a_receipt_of_level_11_after_the_raise_and_accepts_the_next_run() {
+    let (mut world, proposal) = awaiting_check(NOTE_LEVEL - 1);
+    let early = world.check_receipt(&proposal, RUNNER, |_| {});
+    world.raise_level(NOTE_LEVEL);
+    assert_eq!(world.refused(RawCommand::ReportCheck(early)), Refusal::FeatureLevel);
+    world.ok(RawCommand::ReportCheck(world.check_receipt(&proposal, RUNNER, |_| {})));
+    assert_replays(&world);
+}
+
+#[test]
+fn refuses_typed_notes_at_level_11_without_a_leaf() {
+    let (later, proposal) = awaiting_check(NOTE_LEVEL);
+    let typed = later.check_receipt(&proposal, RUNNER, |_| {}).open::<GateReceiptV1>().unwrap();
+    let (mut world, _) = awaiting_check(NOTE_LEVEL - 1);
+    let leaves = world.leaves.len();
+    let receipt = Envelope::seal(world.scope(), &key(RUNNER), typed.record());
+    assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply, Err(Refusal::FeatureLevel));
+    assert_eq!(world.leaves.len(), leaves, "release 1.1.0 cannot read the command, and writes no leaf");
 }

@@ -90,11 +90,12 @@ fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
 
 #[test]
 fn a_request_stays_open_while_the_level_rises() {
-    for phase in ["build", "checks", "persons", "authorize", "claim", "outcome"] {
-        let mut world = World::with_queue_at(TEAM_LEVEL - 1);
+    let phases = ["build", "checks", "persons", "authorize", "claim", "outcome"];
+    for (level, phase) in [TEAM_LEVEL - 1, TEAM_LEVEL].into_iter().flat_map(|level| phases.map(|it| (level, it))) {
+        let mut world = World::with_queue_at(level);
         let request = world.ask(UNGRANTED, 2);
         let before = world.carry_to(request, phase);
-        world.raise_level(TEAM_LEVEL);
+        world.raise_level(limits::LATEST_LEVEL);
         let after = world.carry_to(request, "landed");
         assert_eq!(format!("{before} {after}").matches("persons").count(), 1, "{phase}");
         assert_eq!(world.main_head(), BASE + 2);

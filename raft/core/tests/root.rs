@@ -7,7 +7,7 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, GroundCause};
-use redlatch_types::limits::{APPROVAL_LEVEL, CHECK_LEVEL, LATEST_LEVEL};
+use redlatch_types::limits::{APPROVAL_LEVEL, CHECK_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -123,7 +123,7 @@ fn a_feature_is_proposed_only_once_every_node_supports_it() {
     assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(first_two_nodes)), Refusal::FeatureLevel);
     let mut twice = support_of_all(&world, LATEST_LEVEL);
     twice[2] = twice[1].clone();
-    assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(twice)), Refusal::StaleRoster);
+    assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(twice)), Refusal::FeatureLevel);
     let beyond = support_of_all(&world, LATEST_LEVEL + 1);
     assert_eq!(world.refused(RawCommand::RaiseFeatureLevel(beyond)), Refusal::FeatureLevel);
     let raise = RawCommand::RaiseFeatureLevel(support_of_all(&world, LATEST_LEVEL));
@@ -133,35 +133,39 @@ fn a_feature_is_proposed_only_once_every_node_supports_it() {
     world.freeze_change(change);
 }
 
-/// A statement counts only for its own node, one level, and the roster in force.
+/// A statement counts only for its own node, one level, and the roster in force. Release 1.1.0 gives one refusal for
+/// every level above 11, and its nodes may still decide the command.
 #[test]
 fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
-    let mut world = World::at_level(LATEST_LEVEL - 1);
-    let scope = world.scope();
-    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
-    let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: LATEST_LEVEL };
-    let other_level = FeatureSupportV1 { feature_level: LATEST_LEVEL - 1, ..third_node.clone() };
-    let other_roster = FeatureSupportV1 { roster_epoch: RosterEpoch(2), ..third_node.clone() };
-    let unknown_node = FeatureSupportV1 { node_id: NodeId(4), ..third_node.clone() };
-    // Each statement replaces that of the third node.
-    let statements = [
-        (scope, 2, &third_node, Refusal::Unauthorized),
-        (earlier_epoch, 3, &third_node, Refusal::WrongOrganism),
-        (scope, 3, &other_level, Refusal::StaleRoster),
-        (scope, 3, &other_roster, Refusal::StaleRoster),
-        (scope, 3, &unknown_node, Refusal::Unauthorized),
-    ];
-    let raise = |world: &World, third: Envelope| {
-        let first_two = (1..=2).map(|node| feature_support(world, node, LATEST_LEVEL));
-        RawCommand::RaiseFeatureLevel(first_two.chain([third]).collect())
-    };
-    for (scope, signer, statement, expected) in statements {
-        let third = Envelope::seal(scope, &key(node_key(signer)), statement);
-        let command = raise(&world, third);
-        assert_eq!(world.refused(command), expected, "{statement:?} signed by node {signer}");
+    for level in [TEAM_LEVEL, LATEST_LEVEL] {
+        let mut world = World::at_level(level - 1);
+        let scope = world.scope();
+        let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
+        let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: level };
+        let other_level = FeatureSupportV1 { feature_level: level - 1, ..third_node.clone() };
+        let other_roster = FeatureSupportV1 { roster_epoch: RosterEpoch(2), ..third_node.clone() };
+        let unknown_node = FeatureSupportV1 { node_id: NodeId(4), ..third_node.clone() };
+        // Each statement replaces that of the third node.
+        let statements = [
+            (scope, 2, &third_node, Refusal::Unauthorized),
+            (earlier_epoch, 3, &third_node, Refusal::WrongOrganism),
+            (scope, 3, &other_level, Refusal::StaleRoster),
+            (scope, 3, &other_roster, Refusal::StaleRoster),
+            (scope, 3, &unknown_node, Refusal::Unauthorized),
+        ];
+        let raise = |world: &World, third: Envelope| {
+            let first_two = (1..=2).map(|node| feature_support(world, node, level));
+            RawCommand::RaiseFeatureLevel(first_two.chain([third]).collect())
+        };
+        for (scope, signer, statement, cause) in statements {
+            let third = Envelope::seal(scope, &key(node_key(signer)), statement);
+            let command = raise(&world, third);
+            let expected = if level > TEAM_LEVEL { Refusal::FeatureLevel } else { cause };
+            assert_eq!(world.refused(command), expected, "{statement:?} signed by node {signer}");
+        }
+        let command = raise(&world, Envelope::seal(scope, &key(node_key(3)), &third_node));
+        world.ok(command);
     }
-    let command = raise(&world, Envelope::seal(scope, &key(node_key(3)), &third_node));
-    world.ok(command);
 }
 
 #[test]

@@ -329,3 +329,7 @@ impl<'b, C, const MAX: usize> Decode<'b, C> for BoundedText<MAX> {
         Self::new(d.str()?).map_err(|_| decode::Error::message("not a text").at(at))
     }
 }
+
+pub(super) fn is_false(value: &bool) -> bool {
+    !value
+}

@@ -20,10 +20,10 @@ use super::refs::PullRequestV1;
 use super::usage::TrafficV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
-use crate::endpoint;
 use crate::ids::{EventId, Name, SubjectId};
 use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_TRIES_MAX};
 use crate::pattern::Pattern;
+use crate::stored::hosts;
 
 /// A check that every landing on some refs must pass. It is a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -95,7 +95,7 @@ impl CheckTermsV1 {
 
     /// Whether a listed host is too long for one `Name`, and so takes several entries. That needs feature level 11.
     pub fn has_long_hosts(&self) -> bool {
-        endpoint::has_long(&self.hosts) || endpoint::has_long(&self.setup_hosts)
+        hosts::has_long(&self.hosts) || hosts::has_long(&self.setup_hosts)
     }
 
     /// Whether a runner's result may report this network traffic. The terms must list hosts, the report must not be
@@ -217,10 +217,10 @@ impl CheckV1 {
 /// Whether the entries form at most `CHECK_HOSTS_MAX` valid hosts, and no entry is left over.
 fn are_hosts(entries: &[Name]) -> bool {
     // Refuse an overlong list before reading it, to limit the work.
-    if entries.len() > CHECK_HOSTS_MAX * endpoint::ENTRIES_MAX {
+    if entries.len() > CHECK_HOSTS_MAX * hosts::ENTRIES_MAX {
         return false;
     }
-    let hosts = endpoint::read_all(entries);
+    let hosts = hosts::read_all(entries);
     hosts.len() <= CHECK_HOSTS_MAX
         && hosts.iter().all(Result::is_ok)
         && hosts.iter().flatten().map(|it| it.entries().len()).sum::<usize>() == entries.len()
@@ -414,7 +414,7 @@ mod tests {
         let ci = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
         let long = |count| {
             let typed = (1..=count).map(|port| format!("{}:{port}", "a".repeat(253)));
-            endpoint::parse_all(&Vec::from_iter(typed)).expect("hosts")
+            crate::endpoint::parse_all(&Vec::from_iter(typed)).expect("hosts")
         };
         for (hosts, setup_hosts, ci_optional, expected) in [
             (long(CHECK_HOSTS_MAX), vec![], None, None),

@@ -12,9 +12,6 @@ use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, KeyEpoch, Name, VerifierId};
 
-/// An evaluator that objects only to the size of a change begins its last sentence with this word and a colon.
-pub const SIZE_FINDING: &str = "size";
-
 /// The result of one evaluator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
@@ -28,6 +25,11 @@ pub struct FindingV1 {
     /// Sentences for people: what the evaluator checked, and every reason to reject.
     #[n(2)]
     pub sentences: Vec<Text>,
+    /// Whether the evaluator objects only to the size of the change, so that the queue may ask persons. Not encoded if
+    /// false. Below feature level 12 it is always false, and the last sentence begins with `size: ` in that case.
+    #[n(3)]
+    #[cbor(skip_if = "super::base::is_false")]
+    pub is_only_too_large: bool,
 }
 
 /// The results of all evaluators of one verifier for one intent.
@@ -96,6 +98,7 @@ mod tests {
                     evaluator: "git".parse().unwrap(),
                     verdict: *verdict,
                     sentences: vec![Text::lossy("checked")],
+                    is_only_too_large: false,
                 })
                 .collect(),
         }

@@ -88,12 +88,8 @@ pub struct SafetyKernelV1 {
     /// Whether the constitution must have an evidence rule. FULL_AUTONOMY then also needs a tested release and a drill.
     /// Not encoded if false.
     #[n(17)]
-    #[cbor(skip_if = "is_false")]
+    #[cbor(skip_if = "super::base::is_false")]
     pub evidence_rule_required: bool,
-}
-
-fn is_false(value: &bool) -> bool {
-    !value
 }
 
 impl SafetyKernelV1 {

@@ -214,6 +214,9 @@ pub struct SovereignActionIntentV1 {
     #[n(57)]
     #[cbor(skip_if = "IntentNotesV1::is_empty")]
     pub typed_notes: IntentNotesV1,
+    /// The feature level at which the intent was frozen, from level 12 on. It tells verifiers what the nodes can read.
+    #[n(58)]
+    pub feature_level_optional: Option<u64>,
 }
 
 impl SovereignActionIntentV1 {

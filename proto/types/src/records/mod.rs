@@ -123,7 +123,7 @@ pub use transaction::*;
 pub use usage::*;
 pub use verdict::*;
 
-pub use crate::stored::{KernelName, MarkedNotes, ReplacementStatement};
+pub use crate::stored::{KernelName, MarkedNotes, ReplacementStatement, marks_only_too_large};
 
 /// Gives each record type its name in the signed bytes. A name is never used for another type.
 macro_rules! record {

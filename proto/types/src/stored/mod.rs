@@ -16,13 +16,14 @@ mod asker;
 mod call;
 mod check;
 mod contents;
+pub(crate) mod hosts;
 mod kernel;
 mod notes;
 mod owners;
 mod party;
 
 pub use kernel::KernelName;
-pub use notes::MarkedNotes;
+pub use notes::{MarkedNotes, marks_only_too_large};
 pub use party::ReplacementStatement;
 
 /// A record whose encoding is that of another type.

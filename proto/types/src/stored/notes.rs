@@ -1,5 +1,5 @@
 //! Below feature level 12, an intent stores its notes as statements about old tests, and a receipt stores them among its
-//! findings.
+//! findings. A verifier says in a sentence that a change is only too large.
 
 use minicbor::{Decode, Encode};
 
@@ -9,6 +9,12 @@ use crate::records::{CheckNotesV1, LandingNote, NoteKind, NoteV1, OldTestsV1, Ow
 
 const WEAKENED_START: &str = "weakened: ";
 const REDEFINED_END: &str = ", so persons decide after a pass";
+const TOO_LARGE_START: &str = "size: ";
+
+/// Whether the sentences of a finding from below feature level 12 object only to the size of a change.
+pub fn marks_only_too_large(sentences: &[String]) -> bool {
+    sentences.last().is_some_and(|it| it.starts_with(TOO_LARGE_START))
+}
 
 /// The notes of an intent below feature level 12, each with the name of a check, limit, realm or action. Below level 11,
 /// an entry is a runner's statement. At level 11, its `paths_digest` is a tag: the SHA-256 of `redlatch/v1/note`, a zero

@@ -50,7 +50,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Report, AnswerError> {
             return Err(AnswerError::Malformed(format!("{other:?} is not a verdict")));
         }
     };
-    Ok(Report { seen, against })
+    Ok(Report { seen, against, ..Report::default() })
 }
 
 #[cfg(test)]

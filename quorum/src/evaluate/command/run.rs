@@ -51,7 +51,7 @@ pub(super) async fn run(
         Ok((status, answer)) => judge(status, &answer),
         Err(fault) => Err(fault.to_string()),
     };
-    report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason] })
+    report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason], ..Report::default() })
 }
 
 /// Runs the program. `tail` receives the end of its standard error.

@@ -88,7 +88,7 @@ impl GitEvaluator {
             self.quarantine.keep(objects);
             return Ok(Report {
                 seen: vec![format!("commit {new} has landed on another branch")],
-                against: Vec::new(),
+                ..Report::default()
             });
         }
         let limits = self.rules.limits.for_reading();
@@ -105,10 +105,9 @@ impl GitEvaluator {
         self.quarantine.keep(objects);
         let mut report = self.rules.judge(base.as_ref(), &new, &change);
         // Check the listed lines only if the change could still land. Persons can approve one that is only too large.
-        let could_land = report.against.is_empty() || report.is_only_too_large();
+        let could_land = report.against.is_empty() || report.is_only_too_large;
         if could_land && !self.has_listed_lines(case, land, new.format()).await? {
-            // Size is not the only objection in this case, so remove the sentence that makes the queue ask persons.
-            report.seen.retain(|it| it != super::ONLY_TOO_LARGE);
+            report.is_only_too_large = false;
             report.against.push("the commit changes other lines than its proposal lists".to_owned());
         }
         Ok(report)

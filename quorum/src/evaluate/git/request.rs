@@ -93,7 +93,7 @@ impl RequestEvaluator {
         if intent.approved_review().is_some() {
             seen.push("it is the change that persons have approved".to_owned());
         }
-        Ok(Report { seen, against: Vec::new() })
+        Ok(Report { seen, ..Report::default() })
     }
 }
 

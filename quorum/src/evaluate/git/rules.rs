@@ -96,9 +96,8 @@ impl Rules {
         against.extend(too_large);
         let files = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
         let commits = if change.commits == 1 { String::new() } else { format!(", over {} commits", change.commits) };
-        let mut seen = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
-        seen.extend(is_only_too_large.then(|| crate::evaluate::ONLY_TOO_LARGE.to_owned()));
-        Report { seen, against }
+        let seen = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
+        Report { seen, against, is_only_too_large }
     }
 
     fn check_sizes(&self, change: &Change, bytes: u64) -> Vec<String> {

@@ -321,7 +321,7 @@ async fn rejects_a_missing_or_unrelated_commit() {
     }
     world.offer(&far);
     let report = world.judge(&old, &far).await.expect("looked");
-    assert!(report.is_only_too_large() && report.against[0].contains("more than 5 commits"), "{report:?}");
+    assert!(report.is_only_too_large && report.against[0].contains("more than 5 commits"), "{report:?}");
 }
 
 #[tokio::test]

@@ -67,11 +67,11 @@ pub(super) fn read(
         Verdict::Approve if reasons.is_empty() => {
             Err("the judge approved without reasons: it must say what it checked".to_owned())
         }
-        Verdict::Approve => Ok(Report { seen: reasons, against: Vec::new() }),
+        Verdict::Approve => Ok(Report { seen: reasons, ..Report::default() }),
         Verdict::Reject => {
             let mut against = vec!["the judge rejects".to_owned()];
             against.extend(reasons);
-            Ok(Report { seen: Vec::new(), against })
+            Ok(Report { against, ..Report::default() })
         }
     }
 }

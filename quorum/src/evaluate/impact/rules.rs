@@ -50,7 +50,7 @@ impl Rules {
             self.hops
         );
         let limits = answer.limits.iter().map(|it| it.text.clone());
-        Report { seen: std::iter::once(counts).chain(limits).collect(), against }
+        Report { seen: std::iter::once(counts).chain(limits).collect(), against, ..Report::default() }
     }
 
     /// Whether the change reaches this file. A file that the change itself edits (`Target`) does not count.

@@ -54,11 +54,11 @@ pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<Report
     let summary = |verb| [format!("{model} {verb}: {}", answer.summary)];
     if answer.verdict == Verdict::Reject {
         let against = summary("rejects").into_iter().chain(findings).collect();
-        return Ok(Report { seen: Vec::new(), against });
+        return Ok(Report { against, ..Report::default() });
     }
     if let Some(other) = answer.findings.iter().find(|it| !paths.contains(&it.file)) {
         return Err(format!("the model's answer is about {:?}, which the change does not touch", other.file));
     }
     let seen = summary("approves").into_iter().chain(findings).collect();
-    Ok(Report { seen, against: Vec::new() })
+    Ok(Report { seen, ..Report::default() })
 }

@@ -81,7 +81,7 @@ impl ModelEvaluator {
             let reason = format!(
                 "the diff and the messages have more than {limit} bytes, so the model cannot read them: land smaller changes"
             );
-            return Ok(Report { seen: vec![super::ONLY_TOO_LARGE.to_owned()], against: vec![reason] });
+            return Ok(Report { is_only_too_large: true, ..Report::against(reason) });
         };
         // The mark is a line that encloses the author's text. It derives from a random nonce, so the author cannot
         // guess it.

@@ -81,7 +81,7 @@ async fn a_diff_that_does_not_fit_is_not_sent() {
     let config = ModelConfig { input_bytes_max: 100, ..anthropic() };
     let (result, requests) = judged(config, vec![message(&review("approve", "a"), "end_turn")]).await;
     let report = result.expect("a report");
-    assert!(report.is_only_too_large() && report.against[0].contains("more than 100 bytes"), "{report:?}");
+    assert!(report.is_only_too_large && report.against[0].contains("more than 100 bytes"), "{report:?}");
     assert!(requests.is_empty());
 }
 

@@ -6,7 +6,7 @@
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
-    EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX,
+    EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, BuildResult, CANONICALIZATION_VERSION,
@@ -356,6 +356,7 @@ impl<'a> IntentParts<'a> {
             pull_request_optional: proposal.pull_request_optional.clone(),
             redefined_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
             marked_notes: Default::default(), typed_notes: Default::default(),
+            feature_level_optional: Some(governance.feature_level).filter(|it| *it >= NOTE_LEVEL),
             contents_optional: None, declined_optional: None, request_optional: None, change_optional: None,
         }
     }

@@ -4,7 +4,7 @@
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, NoteV1,
-    ProposalV1, RollbackPlan, SIZE_FINDING,
+    ProposalV1, RollbackPlan,
 };
 use redlatch_types::{Digest, GrantId, Name};
 
@@ -23,7 +23,7 @@ impl Authority {
     /// The note for the intents of a request that verifiers have found too large.
     pub(crate) fn size_note(&self, entry: &Entry) -> Option<NoteV1> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
-        Some(NoteV1::Remark(SIZE_FINDING.parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
+        Some(NoteV1::Remark("size".parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
     }
 }
 

@@ -123,6 +123,27 @@ fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outs
 }
 
 #[test]
+fn the_owners_of_an_intent_are_a_sentence_at_level_11_and_a_value_afterwards() {
+    let at = |level| {
+        let mut world = World::with_queue_at(level);
+        world.make_change(world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["bob"])])));
+        let digest = direct(&mut world, Some("a"));
+        let intent = world.intent(digest);
+        world.raise_level(limits::LATEST_LEVEL);
+        alice_approves(&mut world, digest);
+        assert_eq!(decide(&mut world, digest, &[]), Err(Refusal::InsufficientQuorum), "{level}");
+        approve(&mut world, digest, bob());
+        assert_eq!(decide(&mut world, digest, &[]), Ok(()), "{level}");
+        assert_replays(&world);
+        intent
+    };
+    let [marked, typed] = [TEAM_LEVEL, limits::LATEST_LEVEL].map(at);
+    let has_sentence = |it: &SovereignActionIntentV1| String::from_utf8_lossy(&it.to_canonical()).contains("1 of bob");
+    assert!(has_sentence(&marked) && !has_sentence(&typed));
+    assert_eq!(marked.notes(), typed.notes(), "persons read the same text");
+}
+
+#[test]
 fn an_owned_path_goes_to_its_owners_in_spite_of_a_grant_and_an_unlisted_landing_to_all() {
     let both = "1 of bob; 1 of alice";
     for (changed, expected) in [

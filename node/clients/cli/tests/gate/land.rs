@@ -246,6 +246,7 @@ async fn reports_the_code_and_findings_of_a_failed_decision() {
         state: "opened".into(),
         verdict: verdict.into(),
         findings: vec![v1::ProgressFinding {
+            is_only_too_large: false,
             evaluator: "git".into(),
             verdict: verdict.into(),
             sentences: vec![sentence.into()],

@@ -154,7 +154,12 @@ async fn a_terminal_shows_the_notes_and_the_findings_of_a_rejected_landing() {
         verifier: "vb".into(),
         state: "opened".into(),
         verdict: "REJECT".into(),
-        findings: vec![v1::ProgressFinding { evaluator: "git".into(), verdict: "REJECT".into(), sentences }],
+        findings: vec![v1::ProgressFinding {
+            evaluator: "git".into(),
+            verdict: "REJECT".into(),
+            sentences,
+            is_only_too_large: false,
+        }],
         ..v1::ProgressVote::default()
     };
     bench.cluster.lock().progress = v1::ProgressResponse {

@@ -8,7 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_proto::v1;
-use redlatch_types::records::{SIZE_FINDING, Text, VoteVerdict};
+use redlatch_types::limits::NOTE_LEVEL;
+use redlatch_types::records::{Text, VoteVerdict, marks_only_too_large};
 
 use crate::escape;
 use crate::failure::Failure;
@@ -51,10 +52,9 @@ impl Objections {
     ///
     /// At least `threshold` verifiers must either approve or object only to the size, and at least one of them must
     /// have a finding about the size.
-    pub(crate) fn only_size(&self, threshold: u64) -> Option<Text> {
-        // An evaluator that objects only to the size begins its last sentence with "size: ".
+    pub(crate) fn only_size(&self, threshold: u64, feature_level: u64) -> Option<Text> {
         let is_size = |finding: &&v1::ProgressFinding| {
-            finding.sentences.last().and_then(|it| it.split_once(": ")).is_some_and(|(word, _)| word == SIZE_FINDING)
+            finding.is_only_too_large || (feature_level < NOTE_LEVEL && marks_only_too_large(&finding.sentences))
         };
         let accepts_content = |vote: &&v1::ProgressVote| {
             let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
@@ -100,6 +100,7 @@ mod tests {
             evaluator: "git".into(),
             verdict: verdict.into(),
             sentences,
+            is_only_too_large: false,
         };
         let findings = vec![finding("APPROVE", vec!["fine".into()]), finding("REJECT", sentences)];
         let progress = v1::ProgressResponse {
@@ -123,25 +124,30 @@ mod tests {
 
     #[test]
     fn a_large_change_goes_to_persons_only_if_enough_verifiers_have_no_other_objection() {
-        let rejection = |evaluator: &str, sentence: &str| v1::ProgressFinding {
-            evaluator: evaluator.into(),
+        let rejection = |sentence: &str, is_only_too_large| v1::ProgressFinding {
+            evaluator: "git".into(),
             verdict: VoteVerdict::Reject.word().into(),
             sentences: vec![sentence.into()],
+            is_only_too_large,
         };
-        let limit = format!("{SIZE_FINDING}: file large has 1200000 bytes");
-        let (size, other) = (rejection("git", &limit), rejection("command", "secret: file large has a key"));
-        let only_size = |last_findings: Vec<v1::ProgressFinding>| {
+        let limit = "file large has 1200000 bytes";
+        let size = rejection(limit, true);
+        let only_size = |last_findings: Vec<v1::ProgressFinding>, level| {
             let vote = |findings| v1::ProgressVote {
                 verdict: VoteVerdict::Reject.word().into(),
                 findings,
                 ..Default::default()
             };
             let votes = vec![vote(vec![size.clone()]), vote(last_findings)];
-            Objections { votes, ..Objections::default() }.only_size(2).map(|it| it.to_string())
+            Objections { votes, ..Objections::default() }.only_size(2, level)
         };
-        assert_eq!(only_size(vec![size.clone()]), Some(limit));
-        assert_eq!(only_size(vec![size.clone(), other]), None);
-        assert_eq!(only_size(Vec::new()), None, "the findings of this rejection have not arrived");
+        assert_eq!(only_size(vec![size.clone()], NOTE_LEVEL), Some(Text::lossy(limit)));
+        assert_eq!(only_size(vec![size.clone(), rejection("file large has a key", false)], NOTE_LEVEL), None);
+        assert_eq!(only_size(Vec::new(), NOTE_LEVEL), None, "the findings of this rejection have not arrived");
+
+        let in_words = || vec![rejection("size: nothing else speaks against the change", false)];
+        assert_eq!(only_size(in_words(), NOTE_LEVEL), None, "no sentence decides");
+        assert_eq!(only_size(in_words(), NOTE_LEVEL - 1), Some(Text::lossy(limit)));
     }
 
     #[test]

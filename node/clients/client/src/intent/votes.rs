@@ -50,6 +50,7 @@ fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::Pr
             evaluator: it.evaluator.parse().ok()?,
             verdict: it.verdict.parse().ok()?,
             sentences: sentences.collect::<Option<_>>()?,
+            is_only_too_large: it.is_only_too_large,
         })
     };
     let findings = reported.iter().map(finding).collect::<Option<Vec<_>>>();

@@ -266,6 +266,7 @@ pub(crate) mod tests {
             redefined_checks: Vec::new(),
             marked_notes: Default::default(),
             typed_notes: Default::default(),
+            feature_level_optional: None,
             measured_optional: None,
             contents_optional: None,
             request_optional: None,

@@ -133,7 +133,7 @@ async fn connects_only_to_a_listed_port_at_a_permitted_address() {
     assert!(head.starts_with("GET /a?b ") && head.contains(&host) && !head.contains("example"), "{head}");
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi").await.unwrap();
     assert!(rest(program).await.ends_with("hi"));
-    let [contacted, refused] = [host, other].map(|it| [it.parse::<Endpoint>().unwrap().into_name()].into());
+    let [contacted, refused] = [host, other].map(|it| it.parse::<Endpoint>().unwrap().entries().into_iter().collect());
     assert_eq!(served.proxy.traffic(), TrafficV1 { contacted, refused, is_cut: false });
 }
 

@@ -195,7 +195,7 @@ structs! {
     CallInputV1 { name, digest, bytes }
     CallPayload { swap, call }
     CallResultV1 { exit_code_optional, output_digest }
-    FindingV1 { evaluator, verdict, sentences }
+    FindingV1 { evaluator, verdict, sentences, is_only_too_large }
     FindingsV1 { intent_digest, verifier_id, findings }
     BootClaimV1 { verifier_id, generation, boot, key_epoch }
     GateFindingsV1 {
@@ -290,7 +290,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, pull_request_optional, blocks, measured_optional,
+        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level_optional, pull_request_optional, blocks, measured_optional,
         request_optional, change_optional,
         contents_optional, declined_optional
     }

@@ -145,6 +145,7 @@ fn shows_only_findings_that_match_the_vote() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_HEAD, NEW_HEAD);
     let finding = |sentence: &str| FindingV1 {
+        is_only_too_large: false,
         evaluator: id("git"),
         verdict: VoteVerdict::Reject,
         sentences: vec![Text::lossy(sentence)],
@@ -159,6 +160,7 @@ fn shows_only_findings_that_match_the_vote() {
     for (sentence, findings) in [("too large", 1), ("too small", 0)] {
         let mut vote = reported_vote(3, "opened", "REJECT");
         vote.findings = vec![v1::ProgressFinding {
+            is_only_too_large: false,
             evaluator: "git".into(),
             verdict: "REJECT".into(),
             sentences: vec![sentence.into()],
