@@ -70,19 +70,20 @@ fn frozen_bytes_of_every_leaf() {
     assert_eq!(names, Vec::from_iter(leaves().into_keys()), "add a sample of each new kind of leaf");
 }
 
-/// A replay decides every old leaf again, so the rules of a released feature level never change.
+/// A replay decides every old leaf again, so the rules of a released feature level never change. The rules of release
+/// 1.1.0 have written the frozen file.
 #[test]
-fn every_feature_level_writes_its_frozen_histories() {
+fn every_released_level_writes_its_frozen_histories() {
     let mut listed = String::new();
     for (name, lowest_level, history) in HISTORIES {
-        for level in lowest_level..=LATEST_LEVEL {
+        for level in lowest_level..=TEAM_LEVEL {
             let world = history(level);
             assert_replays(&world);
             let kept = world.state.kept();
             listed += &format!("{name} {level} {} {}\n", kept.size, kept.root);
         }
     }
-    assert!(listed == include_str!("frozen/histories.txt"), "only a new level may add lines. They are now:\n{listed}");
+    assert!(listed == include_str!("frozen/histories.txt"), "only a release may add lines. They are now:\n{listed}");
 }
 
 /// A changed byte is refused or gives another value. So no value has two encodings.
