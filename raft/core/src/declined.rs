@@ -63,7 +63,8 @@ fn earlier_decline(
 fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
     let mut open = state.not_undone.iter().filter(|(branch, _)| *branch == land.resource).map(|(_, intent)| intent);
     let first = open.clone().next()?;
-    let reverted = contents.and_then(ContentsV1::lines).map(|it| state.declined.taken_back_by(it)).unwrap_or_default();
+    let reverted =
+        contents.and_then(ContentsV1::lines).map(|it| state.declined.taken_back_by(it.clone())).unwrap_or_default();
     let intent = open.find(|it| reverted.contains(it)).unwrap_or(first);
     let decliner = DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: *intent };
     Some(EarlierDeclineV1 { relation: DeclineRelation::NotUndone, decliner_optional: Some(decliner) })

@@ -274,7 +274,7 @@ mod tests {
         for ingress in Ingress::ALL {
             for payload in payloads() {
                 for mode in Mode::ALL {
-                    for clauses in [vec![], vec![clause()]] {
+                    for clauses in [vec![], vec![PolicyEntry::Clause(clause())]] {
                         let found = classify(*ingress, &payload, *mode, &clauses);
                         let class = payload.class();
                         match found {
@@ -329,9 +329,9 @@ mod tests {
     fn a_clause_decides_what_it_names_and_an_empty_list_names_nothing() {
         let land = payloads().remove(0);
         let mode = Mode::PolicyAutonomous;
-        let variant = |clauses: &[PolicyClauseV1]| classify(Ingress::Cli, &land, mode, clauses).map(|c| c.variant);
+        let variant = |clauses: &[PolicyEntry]| classify(Ingress::Cli, &land, mode, clauses).map(|c| c.variant);
         assert_eq!(variant(&[]), Ok(AuthorityVariant::AgentQuorum));
-        assert_eq!(variant(&[clause()]), Ok(AuthorityVariant::Policy));
+        assert_eq!(variant(&[PolicyEntry::Clause(clause())]), Ok(AuthorityVariant::Policy));
         type Empty = fn(&mut PolicyClauseV1);
         let clear_one_list: [Empty; 4] = [
             |c| c.action_classes.clear(),
@@ -342,7 +342,7 @@ mod tests {
         for empty in clear_one_list {
             let mut clause = clause();
             empty(&mut clause);
-            assert_eq!(variant(&[clause]), Ok(AuthorityVariant::AgentQuorum));
+            assert_eq!(variant(&[PolicyEntry::Clause(clause)]), Ok(AuthorityVariant::AgentQuorum));
         }
         // Clauses decide neither actions that need persons (payload 1, a release) nor changes of
         // the organism (payload 5, a change of the mode).
@@ -353,7 +353,7 @@ mod tests {
         });
         let variant_of = |payload: usize, mode| {
             let payload = &payloads()[payload];
-            let clauses = [everywhere.clone()];
+            let clauses = [PolicyEntry::Clause(everywhere.clone())];
             classify(Ingress::Cli, payload, mode, &clauses).map(|c| c.variant)
         };
         assert_eq!(variant_of(1, Mode::PolicyAutonomous), Ok(AuthorityVariant::Human));
@@ -361,7 +361,7 @@ mod tests {
         let mode = &payloads()[5];
         assert!(mode.resource().covered_by(&everywhere.resource_environment_scope[2]), "{}", mode.resource());
         assert_eq!(variant_of(5, Mode::FullAutonomy), Ok(AuthorityVariant::AgentQuorum));
-        let human = classify(Ingress::Cli, &land, Mode::HumanGated, &[clause()]);
+        let human = classify(Ingress::Cli, &land, Mode::HumanGated, &[PolicyEntry::Clause(clause())]);
         assert_eq!(human.map(|c| c.variant), Ok(AuthorityVariant::Human));
     }
 }

@@ -17,8 +17,7 @@ fn trial() -> GenesisV1 {
 }
 
 fn founded(genesis: GenesisV1, allowance: Allowance) -> World {
-    let mut world = World::founded_by(&on_one_server(genesis, &[allowance]));
-    world
+    World::founded_by(&on_one_server(genesis, &[allowance]))
 }
 
 fn autonomous_mode() -> ActionPayload {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use redlatch_base::file::{self, FileError};
-use redlatch_base::key_value::{StoreError, Table};
+use redlatch_base::key_value::{Store as DiskStore, StoreError, Table};
 use redlatch_base::text::without_byte_order_mark;
 use redlatch_service::store as disk;
 use redlatch_types::Digest;
@@ -66,7 +66,7 @@ pub(crate) fn lock(folder: &Path, name: &str) -> Result<File, Error> {
 }
 
 impl Open {
-    fn new(disk: impl disk::Store) -> Result<Open, Error> {
+    fn new(disk: impl DiskStore) -> Result<Open, Error> {
         let rows = disk.range(RECORDS, &[], None, usize::MAX)?;
         let entries = rows.iter().map(|(_, line)| Entry::decode(Sealed::parse(line)?).map(Arc::new));
         let entries = RwLock::new(Arc::new(entries.collect::<Result<_, _>>()?));
@@ -144,7 +144,7 @@ impl Store {
     ///
     /// # Errors
     /// If the disk cannot be read, or a record is malformed.
-    pub fn over(disk: impl disk::Store) -> Result<Store, Error> {
+    pub fn over(disk: impl DiskStore) -> Result<Store, Error> {
         Ok(Store { backing: Backing::Open(Open::new(disk)?), quota_bytes: u64::MAX })
     }
 

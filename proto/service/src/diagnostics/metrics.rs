@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_base::metric_name::{CounterName, GaugeName, HistogramName};
+pub use redlatch_base::metric_name::{CounterName, GaugeName, HistogramName};
 
 /// Histogram bounds for latencies, in seconds: 100 µs to 10 s.
 pub const LATENCY_BUCKETS: &[f64] =

@@ -11,7 +11,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::words;
-use crate::bytes::{Bytes, Digest, PublicKey, Signature};
+use crate::bytes::{Digest, PublicKey, Signature};
 use crate::codec::Canonical;
 use crate::ids::{FailureDomain, IntentDigest, KeyEpoch, RosterEpoch, VerifierId};
 use crate::sign::{Envelope, Scope};

@@ -65,3 +65,18 @@ pub(crate) fn read_all<'a>(entries: impl IntoIterator<Item = &'a Name>) -> Vec<R
     let used = BTreeSet::from_iter(read.iter().flatten().flat_map(Endpoint::entries));
     read.into_iter().filter(|it| !matches!(it, Err(entry) if used.contains(*entry))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_changed_or_added_parts_give_no_endpoint() {
+        let entries = "a".repeat(120).parse::<Endpoint>().unwrap().entries();
+        assert!(entries.iter().all(|it| it.as_str().parse::<Endpoint>().is_err()));
+        let other = |number| [Name::new(&format!("{:.TAG_LEN$}/{number}/b", entries[0].as_str())).unwrap()];
+        for list in [entries[..2].to_vec(), [&entries[..2], &other(2)].concat(), [&entries[..], &other(3)].concat()] {
+            assert_eq!(read_all(&list), Vec::from_iter(list.iter().map(Err)));
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! Converts the records of the landing queue to JSON, for the document that external evaluators read: a landing
 //! request, the approval of its change, and the rules for the accounts of a forge.
 
-use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1, Text};
+use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1};
 use serde_json::{Value, json};
 
 use super::{hex, name, optional, text, time};

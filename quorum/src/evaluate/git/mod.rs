@@ -120,7 +120,7 @@ impl GitEvaluator {
             return Ok(true);
         };
         let git = self.quarantine.git(format).await.map_err(|it| it.to_string())?;
-        Ok(changed_lines::between(&git, &land.old, &land.new).await? == Some(listed))
+        Ok(changed_lines::between(&git, &land.old, &land.new).await?.as_ref() == Some(listed))
     }
 }
 

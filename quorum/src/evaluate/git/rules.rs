@@ -234,7 +234,7 @@ mod tests {
         let is_only_too_large = |path: &str, size, truncated| {
             let paths = [(path.to_owned(), PathState::File(size))].into();
             let change = Change { paths, descends: true, truncated, ..Change::default() };
-            rules().judge(None, &ObjectId::new(&[1; 20]).expect("an id"), &change).is_only_too_large()
+            rules().judge(None, &ObjectId::new(&[1; 20]).expect("an id"), &change).is_only_too_large
         };
         assert!(is_only_too_large("a", 101, false));
         assert!(

@@ -2,6 +2,7 @@
 
 use redlatch_base::file::{self, Access};
 use redlatch_fakes::model::{Response, completion, message, serve};
+use redlatch_link::model::Api;
 use serde_json::{Value, json};
 
 use super::*;

@@ -195,7 +195,7 @@ impl Declined {
     pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let mut refusals = self.recent.iter().rev().filter(|it| it.repository == *repository);
-        let lines = contents.and_then(ContentsV1::lines).map(|it| LineIndex::of(&it));
+        let lines = contents.and_then(ContentsV1::lines).map(LineIndex::of);
         let latest = refusals.find_map(|it| {
             let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
             Some(EarlierDeclineV1 { relation, decliner_optional: Some(it.decliner.clone()) })

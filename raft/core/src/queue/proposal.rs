@@ -6,7 +6,7 @@ use redlatch_types::records::{
     ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, NoteV1,
     ProposalV1, RollbackPlan,
 };
-use redlatch_types::{Digest, GrantId, Name};
+use redlatch_types::{Digest, GrantId};
 
 use super::Entry;
 use crate::authority::{Authority, Governance};

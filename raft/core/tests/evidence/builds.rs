@@ -1,7 +1,5 @@
 //! The roster's lists of builds.
 
-use redlatch_journal::development::genesis_at;
-
 use super::*;
 
 fn of_nodes(builds: &[u8]) -> BuildsV1 {

@@ -1,7 +1,5 @@
 //! An evidence rule that the kernel requires.
 
-use redlatch_journal::development::genesis_at;
-
 use super::*;
 
 fn requirement(world: &World, is_required: bool) -> RawCommand {

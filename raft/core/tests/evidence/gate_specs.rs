@@ -1,6 +1,5 @@
 //! Release gates whose metric has a specification.
 
-use redlatch_journal::development::genesis_at;
 use redlatch_journal::evidence::{Unmet, check_metric};
 
 use super::*;

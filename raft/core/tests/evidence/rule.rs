@@ -1,7 +1,5 @@
 //! Who changes the rule, and what holds without one.
 
-use redlatch_journal::development::genesis_at;
-
 use super::*;
 
 #[test]

@@ -1,7 +1,5 @@
 //! Releases that runners build, with metrics and threats.
 
-use redlatch_journal::development::genesis_at;
-
 use super::*;
 
 const LATER_TERMS: [Change<ReleaseTermsV1>; 3] = [with_builders, with_metric, with_threat];

@@ -347,13 +347,18 @@ fn the_approvals_of_other_persons_keep_out_no_owner() {
 
 #[test]
 fn a_runner_cannot_name_owners_at_any_level() {
-    for mut world in [World::with_queue_at(TEAM_LEVEL - 1), World::with_queue()] {
+    for mut world in [TEAM_LEVEL - 1, TEAM_LEVEL, limits::LATEST_LEVEL].map(World::with_queue_at) {
         let mut check = unit_check();
         check.terms.test_paths = vec![Text::lossy("tests")];
         world.make_change(world.amendment(|it| it.checks = vec![check]));
         let proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |it| {
-            let note = rule(Owned::Realm, &["bob"]).note();
-            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(note.entry(&[])));
+            let tagged_as_owners = OldTestsV1 {
+                paths_digest: Digest::of(format!("redlatch/v1/note\0{}\0", NoteKind::Owners.word()).as_bytes()),
+                log_digest_optional: None,
+                failure_optional: None,
+                change_optional: Some(rule(Owned::Realm, &["bob"]).note().text),
+            };
+            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(tagged_as_owners));
         });
         let intent = world.freeze_as("agent", &proposal).unwrap();
         let text = redlatch_journal::summary::summary(&world.intent(intent), &intent);

@@ -18,7 +18,7 @@ use super::*;
 use crate::apply::base::Beginning;
 use crate::apply::machine::StateMachine;
 use crate::archive;
-use crate::heads::chain;
+use crate::heads::{BadHead, chain};
 use crate::log::log_store::LogStore;
 use crate::members::rejoined::RejoinRecord;
 

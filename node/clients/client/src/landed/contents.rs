@@ -178,7 +178,7 @@ mod tests {
         });
         let contents = |commit, base| git.contents(commit, base).expect("git runs");
         let (whole, of_middle) = (contents(&tip, Some(&base)), contents(&middle, Some(&middle)));
-        let expected = vec![Bytes(middle.bytes().to_vec()), of_middle.tree.clone()];
+        let expected = [Bytes(middle.bytes().to_vec()), of_middle.tree.clone()];
         assert_eq!(whole.ancestors(), Some(&expected[..]));
         assert_eq!(of_middle.ancestors(), Some(&[][..]));
 

@@ -149,7 +149,7 @@ fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
     }
     // Ignore the patterns that begin with `**/`, unless the command names their file. They are the defaults for files
     // with settings, such as conftest.py, and are meant to match inside the folders of tests too.
-    let mut named = check.defining_patterns();
+    let mut named = check.defining_paths.clone();
     named.retain(|pattern| match pattern.as_str().strip_prefix("**/") {
         Some(name) => check.command.as_str().contains(name),
         None => true,

@@ -293,7 +293,7 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
             rules.check_not_held()?;
             let realm = realm_of(client, (&signer, &rules), call).await?;
             let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
-            let staged = staged.with_repeats(&staged.repeat_rule(), call.run == Run::Again);
+            let staged = CallV1 { is_again: call.run == Run::Again, ..staged };
             let asked = on_current_head(client, resource, staged).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
             if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {

@@ -1,7 +1,7 @@
 //! The evaluator `evidence` compares the old and the new test files again.
 
 use redlatch_kit::journal::unit_check;
-use redlatch_types::records::{OldTestsV1, TestFinding};
+use redlatch_types::records::{NoteV1, OldTestsV1, TestFinding};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_service::diagnostics::Registry;
-use redlatch_types::records::{Owned, OwnerRule, Owners, PathRules, VoteVerdict};
+use redlatch_types::records::{NoteV1, Owned, OwnerRule, Owners, PathRules, VoteVerdict};
 
 use super::*;
 use crate::evaluate::Panel;

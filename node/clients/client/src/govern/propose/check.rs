@@ -274,7 +274,7 @@ impl Check {
             .text("time_limit", self.time_limit)
             .texts("runners", &self.runners)
             // A repeat must have the digest that 1.1.0 gives it, which has the options among the paths.
-            .texts("paths", &[self.patterns(), self.options().as_paths()].concat())
+            .texts("paths", [self.patterns(), self.options().as_paths()].concat())
             .unless("setup", &self.setup, "")
             .texts("hosts", &self.hosts)
             .texts("setup_hosts", &self.setup_hosts)

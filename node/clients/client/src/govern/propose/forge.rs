@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use redlatch_types::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
 use redlatch_types::records::{ActorKind, ConstitutionV1, ForgeRulesV1};
-use redlatch_types::{Digest, Name, Refusal, SubjectId};
+use redlatch_types::{Digest, Name, SubjectId};
 use serde::{Deserialize, Serialize};
 
 use crate::client::request::Content;
-use crate::failure::{Failure, refused};
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// Rules for the pull requests of a repository. A proposal changes only the accounts and values that are given here.

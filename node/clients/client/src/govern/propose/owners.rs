@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::file;
 use redlatch_types::records::{ActorKind, CALLS, ConstitutionV1, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
-use redlatch_types::{Digest, Name, Refusal, SubjectId};
+use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
 use crate::client::request::Content;
-use crate::failure::{Failure, refused};
+use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::progress::Reporter;

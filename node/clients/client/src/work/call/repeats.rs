@@ -3,7 +3,7 @@
 //! An action's definition can forbid running the same call twice. If the journal refuses a call as a repeat, this file
 //! finds the earlier call.
 
-use redlatch_types::records::{CallPayload, SovereignActionIntentV1};
+use redlatch_types::records::{CallPayload, CallV1, RepeatRule, SovereignActionIntentV1};
 use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
 
 use super::{called, current_report, finish};
@@ -24,7 +24,8 @@ pub(super) async fn own_open_call(
     let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
     let mut answer = Some(called(&report));
     let is_open = answer.as_ref().is_some_and(Called::is_open);
-    let is_exact = intent.payload.call().is_some_and(|it| it.call.without_marks() == asked.call.without_marks());
+    let plain = |call: &CallV1| call.with_repeats(&RepeatRule::Unstated, false);
+    let is_exact = intent.payload.call().is_some_and(|it| plain(&it.call) == plain(&asked.call));
     if is_open && is_exact && intent.proposer_subject_id == *caller {
         return Ok((digest, intent.idempotency_key));
     }

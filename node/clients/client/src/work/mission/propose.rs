@@ -21,7 +21,6 @@ use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
 use super::brief::{self, BriefFile, Caller, runners, url_host};
 use super::facts::{fetch_brief, fetch_live, fetch_live_state};
-use super::hints::because;
 use super::terms::{self, Defaults, person_of};
 use super::{Attempt, accepted, changed, limits};
 use crate::answer::MissionChanged;

@@ -126,12 +126,12 @@ pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) ->
 /// of its notes.
 fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Markup> {
     let mut grouped =
-        BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it), Vec::new())));
+        BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it.clone()), Vec::new())));
     for (name, note) in intent.notes() {
         grouped.entry((note.kind, name)).or_default().push(note.text);
     }
-    let concern = |((kind, name), texts): ((NoteKind, &Name), Vec<TestFinding>)| {
-        let name = html! { strong { (plain(name)) } };
+    let concern = |((kind, name), texts): ((NoteKind, Name), Vec<TestFinding>)| {
+        let name = html! { strong { (plain(&name)) } };
         html! {
             @match kind {
                 NoteKind::Weakened => { "This change weakens the tests of the check " (name) "." }
