@@ -203,7 +203,7 @@ impl Declined {
         let without_decliner = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
         // A new ref has no old commit, so it has no changed lines.
         let lacks_lines = lines.is_none() && !land.old.0.is_empty();
-        match latest.or_else(|| self.of_landing(land, contents)) {
+        match latest.filter(|_| !Bug::DeclinedWorkLands.planted()).or_else(|| self.of_landing(land, contents)) {
             Some(it) if it.relation == DeclineRelation::Unknown => without_decliner(DeclineRelation::Unlisted),
             Some(it) => Some(it),
             None if self.forgotten.contains(repository) => without_decliner(DeclineRelation::Forgotten),

@@ -13,7 +13,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    NoteV1, ProposalV1, RequestedV1,
+    LandingNote, NoteKind, NoteV1, ProposalV1, RequestedV1,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -202,7 +202,8 @@ impl Checked {
             }
             // A result from below feature level 11 has no notes, so the runner's statement about old tests is used.
             let statement = passed.weakened.as_deref().filter(|_| passed.notes.is_empty());
-            let remarks = passed.notes.iter().map(|it| NoteV1::Remark(check.name.clone(), it.clone()));
+            let counts = |it: &&LandingNote| it.kind != NoteKind::Redefined || !Bug::RedefinedCheckCounts.planted();
+            let remarks = passed.notes.iter().filter(counts).map(|it| NoteV1::Remark(check.name.clone(), it.clone()));
             let notes = remarks.chain(statement.map(|it| NoteV1::OldTests(check.name.clone(), it.clone())));
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.signed.extend_from_slice(&passed.blocks);
