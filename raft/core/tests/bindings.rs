@@ -14,9 +14,10 @@ use redlatch_types::*;
 
 /// Freezes a proposal for a mission, after `change` has altered its envelope.
 fn freeze_with_envelope(change: fn(&mut CausalEnvelopeV1)) -> Result<(), Refusal> {
-    let mut world = World::new();
+    let mut world = World::with_runner();
+    let mission = world.start_mission(brief());
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    proposal.mission_id_optional = Some(id("mission"));
+    proposal.mission_id_optional = Some(mission.id());
     let payload = proposal.to_canonical();
     let mut record = world.envelope_record("agent", &payload);
     change(&mut record);
@@ -30,7 +31,7 @@ fn refuses_an_envelope_that_contradicts_its_payload() {
     type Change = fn(&mut CausalEnvelopeV1);
     let agreeing: [Change; 4] = [
         |_| {},
-        |e| e.mission_id_optional = Some(id("mission")),
+        |e| e.mission_id_optional = Some(MissionNumber(1).id()),
         |e| e.store_version_optional = Some(0),
         |e| {
             let land = LandPayload {

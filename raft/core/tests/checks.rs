@@ -68,7 +68,10 @@ pub(crate) fn persons_decide_if_a_check_is_redefined_or_waived() {
     let mut world = World::with_check();
     let redefine = |it: &mut GateReceiptV1| it.check_optional.iter_mut().for_each(|it| it.is_redefined = true);
     let redefined = world.checked(landing(&world, 1), redefine);
-    assert_eq!(frozen(&mut world, &redefined), Ok(AuthorityVariant::Human));
+    let digest = world.freeze_as("agent", &redefined).expect("frozen");
+    let intent = world.intent(digest);
+    assert_eq!(intent.required_authority_variant, AuthorityVariant::Human);
+    assert_eq!(intent.redefined_checks, [id::<Name>("unit")]);
 
     let mut waived = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 2) };
     let command = world.freeze_command(AGENT, "agent", &waived);
@@ -151,8 +154,24 @@ fn a_changed_check_voids_its_results() {
 }
 
 #[test]
-fn a_red_stops_requests_and_the_results_of_its_runner_but_no_report() {
-    let mut world = World::with_check();
+fn a_red_stops_requests_and_the_reports_of_its_runner() {
+    let (mut world, mut outbox) = (World::with_check(), Outbox::new());
+    let mut proposal = landing(&world, 1);
+    requested(&mut world, 1).expect("accepted");
+    world.latch(outbox.red(&world, &RedScope::Subject(id("runner"))));
+    let receipt = world.check_receipt(&proposal, RUNNER, |_| {});
+    proposal.evidence = vec![receipt.evidence_digest()];
+    assert_eq!(world.refused(RawCommand::ReportCheck(receipt)), Refusal::RedLatched);
+    assert_eq!(frozen(&mut world, &proposal), Err(Refusal::CheckMissing));
+
+    requested(&mut world, 2).expect("accepted");
+    world.latch(outbox.red(&world, &RedScope::Repository(id("repo"))));
+    assert_eq!(requested(&mut world, 3), Err(Refusal::RedLatched));
+}
+
+#[test]
+fn below_level_10_a_stopped_runner_reports_a_result_that_never_counts() {
+    let mut world = World::with_check_at(SCOPE_LEVEL - 1);
     let mut proposal = landing(&world, 1);
     requested(&mut world, 1).expect("accepted");
     let mut outbox = Outbox::new();

@@ -69,7 +69,7 @@ fn three_verifiers_decide_and_claim_only_one_domain() {
     let mut world = founded(trial(), Allowance::AgentsAlone);
     let intent = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let by_two = world.authorization(intent, &approvals()[..2]);
-    world.refused(RawCommand::Authorize(Box::new(by_two)));
+    assert_eq!(world.refused(RawCommand::Authorize(Box::new(by_two))), Refusal::InsufficientQuorum);
     world.authorize(intent);
     let mut act = next_root_act(&world);
     act.roster.verifiers[0].failure_domain = id("elsewhere");

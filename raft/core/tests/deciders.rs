@@ -81,21 +81,34 @@ fn keeps_a_proposer_who_is_not_the_only_approver() {
     assert!(change(&mut world, rotate).is_ok());
 }
 
+/// Gives Bob the key `n`, and takes the scope `organism` from him.
+fn narrow_bob(world: &World, n: u8) -> ActionPayload {
+    let mut narrow = world.governance().subjects[&id("bob")].clone();
+    narrow.public_key = key(n).public_key();
+    narrow.scopes = vec![id("repo")];
+    ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(narrow)))
+}
+
 #[test]
 fn a_rotation_may_narrow_a_subject_that_is_not_needed_to_govern() {
+    let two_approvals = |world: &World| world.amendment(|c| c.human_approvals_required = 2);
     let mut world = World::new();
-    let narrow = |world: &World, subject: &str, n: u8| {
-        let mut narrow = world.governance().subjects[&id(subject)].clone();
-        narrow.public_key = key(n).public_key();
-        narrow.scopes = vec![id("repo")];
-        ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(narrow)))
-    };
-    let narrowed = narrow(&world, "bob", 97);
-    world.make_change(narrowed);
+    world.make_change(narrow_bob(&world, 97));
+    assert_eq!(world.refused_change(two_approvals(&world)), Refusal::KernelFloor, "Bob no longer governs");
+
+    let mut world = World::new();
+    world.make_change(two_approvals(&world));
+    assert_eq!(world.refused_change(narrow_bob(&world, 97)), Refusal::KernelFloor, "Bob is needed");
+}
+
+#[test]
+fn below_level_11_a_narrowed_person_still_counts_as_an_approver() {
+    let mut world = World::at_level(limits::TEAM_LEVEL - 1);
+    world.make_change(narrow_bob(&world, 97));
     // From now on both persons must approve, so Bob cannot be revoked. He already proposes nothing.
     let two_approvals = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(two_approvals);
-    let another_key = narrow(&world, "bob", 98);
+    let another_key = narrow_bob(&world, 98);
     world.freeze_change(another_key);
     assert_eq!(world.refused_change(revocation("bob")), Refusal::KernelFloor);
 }
@@ -170,7 +183,8 @@ fn add_persons(world: &mut World, numbers: std::ops::RangeInclusive<u8>) {
     let governance = world.governance_mut();
     for n in numbers {
         let name = format!("person{n}");
-        let subject = ClientIdentityV1 { actor_kind: ActorKind::Human, ..new_subject(&name, n) };
+        let scopes = vec![id(ORGANISM_REALM)];
+        let subject = ClientIdentityV1 { actor_kind: ActorKind::Human, scopes, ..new_subject(&name, n) };
         let stored = HumanKey { key: human_key(&name, n), counter: 0 };
         governance.subjects.insert(subject.subject_id.clone(), subject);
         governance.human_keys.insert(stored.key.id(), stored);

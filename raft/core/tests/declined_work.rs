@@ -56,7 +56,15 @@ fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation>
 
 #[test]
 pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
-    let mut world = World::with_check();
+    assert_persons_decide_declined_work(World::with_check(), DeclineRelation::Unlisted);
+}
+
+#[test]
+fn at_level_10_work_without_a_list_has_an_unknown_relation() {
+    assert_persons_decide_declined_work(World::with_check_at(SCOPE_LEVEL), DeclineRelation::Unknown);
+}
+
+fn assert_persons_decide_declined_work(mut world: World, without_list: DeclineRelation) {
     let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
     // The intent ends before the second person answers.
     world.tick(world.intent(declined).expires_at);
@@ -67,8 +75,8 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
         (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
         (2, Some(contents(102, &[1, 103])), Some(DeclineRelation::Ancestor)),
         (2, Some(contents(102, &[3, 101])), Some(DeclineRelation::Ancestor)),
-        (2, Some(Box::new(cut)), Some(DeclineRelation::Unknown)),
-        (2, None, Some(DeclineRelation::Unknown)),
+        (2, Some(Box::new(cut)), Some(without_list)),
+        (2, None, Some(without_list)),
         (2, Some(contents(102, &[3, 103])), None),
     ] {
         let proposal = landing(&world, commit, contents);

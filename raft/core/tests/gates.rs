@@ -83,7 +83,8 @@ fn reverts_leave_the_journal_at_the_new_commit() {
     let orders = stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Subject(id("other")), intents[0]);
     assert_eq!(orders.len(), 2);
     for (order, new) in orders.iter().zip([10, 11]) {
-        world.refused(world.rollback_report(order, OutcomeKind::Done, &order.new, GATE));
+        let unmoved = world.rollback_report(order, OutcomeKind::Done, &order.new, GATE);
+        assert_eq!(world.refused(unmoved), Refusal::CandidateMismatch);
         let revert = world.moved(MAIN, 0, new);
         world.ok(world.rollback_report(order, OutcomeKind::Done, &revert.new, GATE));
         assert_eq!(world.state.authority.head_of(&revert.resource), Some(&revert.new));

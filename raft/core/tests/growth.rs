@@ -111,7 +111,7 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
     // The journal remembers the outcome of a command until the command expires.
     world.tick(world.now() + 10 * MINUTE);
     let mut after = world.state.authority.clone();
-    after.clock = before.clock;
+    (after.clock, after.stop_path_proven_at) = (before.clock, before.stop_path_proven_at);
     assert_eq!(after, before);
 }
 

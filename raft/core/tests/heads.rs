@@ -43,9 +43,6 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
     let mut world = World::with_check();
     protect(&mut world, &[NEW]);
     land_checked(&mut world, SCRATCH, NO_COMMIT, 1);
-    assert!(is_base(&mut world), "level 9 keeps its rule");
-
-    let mut world = world;
     assert!(!is_base(&mut world));
     land_checked(&mut world, SCRATCH, 7, 1);
     assert_eq!(world.state.authority.head_of(&branch(SCRATCH)), None);
@@ -55,6 +52,16 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
     land_checked(&mut world, SCRATCH, 8, 1);
     assert!(is_base(&mut world));
     protect(&mut world, &[NEW]);
+    assert!(!is_base(&mut world));
+}
+
+#[test]
+fn the_raise_to_level_10_forgets_the_head_of_a_free_branch() {
+    let mut world = World::with_check_at(SCOPE_LEVEL - 1);
+    protect(&mut world, &[NEW]);
+    land_checked(&mut world, SCRATCH, NO_COMMIT, 1);
+    assert!(is_base(&mut world), "level 9 keeps its rule");
+    world.raise_level(LATEST_LEVEL);
     assert!(!is_base(&mut world));
 }
 

@@ -119,6 +119,8 @@ pub(super) fn m1_i12_nobody_decides_what_they_or_their_clients_proposed() {
 #[test]
 fn refuses_a_challenge_to_a_subject_without_an_approval_key() {
     let (mut world, digest) = world_awaiting_approval();
+    let agent = world.governance_mut().subjects.get_mut(&id("agent"));
+    agent.expect("the agent must be enrolled").scopes.push(id(ORGANISM_REALM));
     for name in ["agent", "governor", "nobody"] {
         let person = alice();
         let request =

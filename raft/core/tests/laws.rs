@@ -78,7 +78,7 @@ pub(super) fn m1_i16_an_amendment_is_decided_under_the_constitution_in_force() {
     let mut bob = bob();
     let easier = world.amendment(|c| {
         c.human_approvals_required = 1;
-        c.webauthn_origins = vec![Text::lossy("https://elsewhere.test")];
+        c.webauthn_origins = vec![Text::lossy("https://elsewhere.localhost")];
     });
     let digest = world.freeze_change(easier);
     let [for_alice, for_bob] = [&alice, &bob].map(|person| world.challenge(digest, person));
@@ -86,7 +86,7 @@ pub(super) fn m1_i16_an_amendment_is_decided_under_the_constitution_in_force() {
     let alone = world.decision_by(digest, vec![by_alice]);
     assert_eq!(world.refused(alone), Refusal::InsufficientQuorum);
     // Bob's approval on the page that only the amendment allows does not count either.
-    let elsewhere = world.approve_at(for_bob, &mut bob, "localhost", "https://elsewhere.test");
+    let elsewhere = world.approve_at(for_bob, &mut bob, "localhost", "https://elsewhere.localhost");
     assert_eq!(world.refused(record(&elsewhere)), Refusal::BadAssertion);
     let by_bob = world.approve(for_bob, &mut bob);
     let two_approvals = world.decision_by(digest, vec![by_bob]);

@@ -92,6 +92,13 @@ pub(super) fn short_brief() -> BriefV1 {
     }
 }
 
+/// The steps of [`brief`] without the reset. So an end without success waits for no cleanup.
+fn brief_without_reset() -> BriefV1 {
+    let mut brief = brief();
+    brief.steps.truncate(3);
+    brief
+}
+
 pub(super) fn complete() -> MissionActV1 {
     MissionActV1::Complete(vec![LongText::lossy("the notes are in the wiki")])
 }

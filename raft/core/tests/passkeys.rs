@@ -99,13 +99,15 @@ fn enrols_rs256_keys_from_level_7_on() {
     let mut below = World::at_level(APPROVAL_LEVEL - 1);
     let refusal = below.refused_change(enrol(rs256_key()));
     assert_eq!(refusal, Refusal::KernelFloor);
-    let mut world = World::at_level(APPROVAL_LEVEL);
-    world.make_change(enrol(rs256_key()));
-    assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
+    for level in [APPROVAL_LEVEL, LATEST_LEVEL] {
+        let mut world = World::at_level(level);
+        world.make_change(enrol(rs256_key()));
+        assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
 
-    let mut parties = parties();
-    parties.human_keys.push(rs256_key());
-    World::before_genesis().ok(seal_genesis(&genesis_at(parties, APPROVAL_LEVEL)));
+        let mut parties = parties();
+        parties.human_keys.push(rs256_key());
+        World::before_genesis().ok(seal_genesis(&genesis_at(parties, level)));
+    }
 }
 
 #[test]

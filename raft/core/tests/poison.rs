@@ -217,6 +217,7 @@ fn check_command(state: &State, command: &[u8]) {
 mod tests {
     use rand_chacha::ChaCha8Rng;
     use rand_core::{RngCore, SeedableRng};
+    use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
 
     use super::*;
 
@@ -225,6 +226,25 @@ mod tests {
         let fuzzer = CommandFuzzer::new();
         let mut random = ChaCha8Rng::seed_from_u64(18);
         for _ in 0..4_000 {
+            let mut input = [0; 64];
+            random.fill_bytes(&mut input);
+            fuzzer.run_input(&input);
+        }
+    }
+
+    /// The records of checks, the queue and evidence have marked entries at level 11, and typed notes at level 12.
+    #[test]
+    fn no_changed_command_of_daily_work_panics_a_replica() {
+        let histories = [check_history, super::super::queue::queue_history, evidence_history, mission_history];
+        let worlds = [WORK_LEVEL, LATEST_LEVEL].into_iter().flat_map(|level| histories.map(|it| it(level)));
+        let mut recorded_commands = commands_of(worlds);
+        recorded_commands.retain(|it| {
+            use RawCommand::{Evidence, Mission, Queue, ReportCheck, RequestCheck};
+            matches!(it.command, RequestCheck(..) | ReportCheck(_) | Queue(..) | Evidence(..) | Mission(..))
+        });
+        let fuzzer = CommandFuzzer { recorded_commands, keys: Keyring::new() };
+        let mut random = ChaCha8Rng::seed_from_u64(20);
+        for _ in 0..3_000 {
             let mut input = [0; 64];
             random.fill_bytes(&mut input);
             fuzzer.run_input(&input);

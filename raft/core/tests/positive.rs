@@ -26,8 +26,8 @@ fn a_landing_goes_through_in_its_own_entries() {
     let (id, marker) = world.land(MAIN, NO_COMMIT, 7);
     assert_eq!(marker, MarkerNumber(1));
     let names: Vec<_> = world.events.iter().map(Event::word).collect();
-    // The first three events start the world.
-    assert_eq!(names[3..], ["frozen", "authorized", "prepared", "committed", "effect_claimed", "effect_reported"]);
+    // The first four events start the world.
+    assert_eq!(names[4..], ["frozen", "authorized", "prepared", "committed", "effect_claimed", "effect_reported"]);
     let governance = world.state.authority.governance.as_ref().unwrap();
     assert_eq!(governance.grants[&world.grant("agent")].committed, 1);
     assert!(world.state.authority.transactions.contains_key(&id));
@@ -77,6 +77,7 @@ fn freeze_refuses_each_wrong_proposal_with_its_code() {
         (Refusal::Unauthorized, |p| land(p).resource.repository = id("elsewhere")),
         (Refusal::Unauthorized, |p| {
             land(p).resource.reference = Text::new("refs/tags/v1").unwrap();
+            p.rollback = RollbackPlan::FreezeRef;
         }),
         (Refusal::StaleScope, |p| p.expected_boundary_version = 2),
         (Refusal::StaleScope, |p| p.expected_contract_version = 2),

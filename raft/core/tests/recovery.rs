@@ -25,6 +25,7 @@ fn a_recovery_freezes_everything_and_goes_on_after_all_numbers() {
     world.land(MAIN, NO_COMMIT, 1);
     let landing = world.freeze_landing(MAIN, 1, 2);
     let prepared = world.prepare(landing);
+    world.sends_pulses = false;
     let applied = recover(&mut world, |_| {}).expect("the act must follow");
     assert!(matches!(applied.state_root, Some(Event::StateRoot(_))));
     assert_eq!(applied.head, Some(world.state.head()));
@@ -39,6 +40,7 @@ fn a_recovery_freezes_everything_and_goes_on_after_all_numbers() {
     let grounds: Vec<_> = authority.grounds.values().map(|it| &it.cause).collect();
     assert_eq!(grounds, [&GroundCause::RootAct(LAST_NUMBER + 1)]);
     // Permissions of the earlier history are void.
+    world.ok(world.pulse(world.now()));
     assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::Frozen);
 }
 

@@ -2,7 +2,7 @@
 
 use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::check_approval;
-use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID, genesis_at};
+use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -135,7 +135,7 @@ fn writes_no_leaf_for_a_relying_party_below_its_feature_level() {
 
 #[test]
 fn a_development_genesis_lists_the_browser_as_a_relying_party() {
-    let record = genesis_at(parties(), APPROVAL_LEVEL);
+    let record = development_genesis();
     let browser = relying_party(WEBAUTHN_RP_ID, &[BROWSER_ORIGIN]);
     assert_eq!(record.constitution.relying_parties, [browser]);
     World::before_genesis().ok(seal_genesis(&record));

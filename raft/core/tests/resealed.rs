@@ -408,6 +408,9 @@ pub fn parts(command: &RawCommand) -> Vec<(Part, &'static str, Vec<u8>)> {
         RawCommand::Mission(_, payload) => {
             found.push((Part::Payload, "mission-command", payload.0.clone()));
         }
+        RawCommand::RequestCheck(_, payload) => found.push((Part::Payload, "check-request", payload.0.clone())),
+        RawCommand::Evidence(_, payload) => found.push((Part::Payload, "evidence-act", payload.0.clone())),
+        RawCommand::Queue(_, payload) => found.push((Part::Payload, "queue-act", payload.0.clone())),
         RawCommand::AuthorizeHuman(authorization) => {
             let approvals = authorization.approvals.iter().enumerate();
             found.extend(approvals.flat_map(|(n, approval)| assertion_parts(n, approval)));
@@ -439,8 +442,13 @@ pub struct RecordedCommand {
 
 /// Every accepted command of both histories with the state before it.
 pub fn recorded_commands() -> Vec<RecordedCommand> {
+    commands_of([full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)])
+}
+
+/// Every accepted command of these worlds with the state before it.
+pub fn commands_of(worlds: impl IntoIterator<Item = World>) -> Vec<RecordedCommand> {
     let mut found = Vec::new();
-    for world in [full_history(LATEST_LEVEL), governed_history(LATEST_LEVEL)] {
+    for world in worlds {
         let mut state = redlatch_journal::State::new();
         for (entry, index) in world.entries.iter().zip(1..) {
             let position = redlatch_journal::EntryId { term: 1, leader: 1, index };

@@ -6,7 +6,7 @@
 
 use redlatch_journal::authority::{EffectStage, TransactionStage};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::Event;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -41,15 +41,24 @@ fn intent_of(world: &World, id: TransactionId) -> IntentDigest {
     world.state.authority.transactions[&id].transaction.binding.intent_digest
 }
 
-/// The other agent proposes to land on this ref.
-fn other_agent_proposes(world: &mut World, reference: &str, old: u8, new: u8) -> Result<Accepted, Refusal> {
-    let proposal = world.proposal("other", reference, old, new);
-    let command = world.freeze_command(OTHER_AGENT, "other", &proposal);
-    let Accepted::Frozen(digest) = world.apply(command).reply? else {
-        panic!("the intent must be frozen");
+/// The other agent proposes to land unrelated work on this ref. Returns who has decided it.
+fn other_agent_proposes(world: &mut World, reference: &str, old: u8, new: u8) -> Result<AuthorityVariant, Refusal> {
+    let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 1, added: vec![1], removed: Vec::new() }] };
+    let contents = ContentsV1::new(Bytes(vec![100; 20]), Some(Vec::new())).with_lines(Some(&lines));
+    let proposal =
+        ProposalV1 { contents_optional: Some(Box::new(contents)), ..world.proposal("other", reference, old, new) };
+    let digest = world.freeze_as("other", &proposal)?;
+    let variant = world.intent(digest).required_authority_variant;
+    let decision = if variant == AuthorityVariant::Human {
+        let mut alice = world.take_alice();
+        let challenge = world.challenge(digest, &alice);
+        let approval = world.approve(challenge, &mut alice);
+        world.alice = Some(alice.authenticator);
+        world.decision_by(digest, vec![approval])
+    } else {
+        RawCommand::Authorize(Box::new(world.authorization(digest, &approvals())))
     };
-    let authorization = world.authorization(digest, &approvals());
-    world.apply(RawCommand::Authorize(Box::new(authorization))).reply
+    world.apply(decision).reply.map(|_| variant)
 }
 
 fn effect_of(world: &World, id: TransactionId) -> EffectStage {
@@ -140,14 +149,14 @@ pub(super) fn m1_i34_refuses_changes_of_a_resource_with_an_open_rollback() {
         Err(Refusal::Frozen),
         "other subjects must be stopped too"
     );
-    assert!(other_agent_proposes(&mut world, "refs/heads/side", NO_COMMIT, 9).is_ok());
+    assert_eq!(other_agent_proposes(&mut world, "refs/heads/side", NO_COMMIT, 9), Ok(AuthorityVariant::AgentQuorum));
     let done = answer(&world, &order, OutcomeKind::Done, &order.old);
     world.ok(done);
     let effect = effect_of(&world, order.compensates);
     assert_eq!(effect, EffectStage::RolledBack(world.now()));
     // The next landing starts from the restored head.
     assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::StaleHead));
-    assert!(other_agent_proposes(&mut world, MAIN, NO_COMMIT, 9).is_ok());
+    assert_eq!(other_agent_proposes(&mut world, MAIN, NO_COMMIT, 9), Ok(AuthorityVariant::AgentQuorum));
 }
 
 #[test]
@@ -227,13 +236,15 @@ fn a_failed_rollback_blocks_its_resource_until_a_reset() {
     assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::Frozen));
     world.make_change(reset(&[1]));
     assert!(world.state.authority.rollbacks.is_empty());
-    assert!(other_agent_proposes(&mut world, MAIN, 7, 9).is_ok());
+    assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Ok(AuthorityVariant::Human));
     assert_eq!(world.refused(failed), Refusal::UnknownTransaction);
 }
 
 #[test]
 fn a_reset_keeps_an_unanswered_rollback_open() {
-    for (outcome, reopened) in [(OutcomeKind::Failed, 7), (OutcomeKind::Done, 0)] {
+    for (outcome, reopened, variant) in
+        [(OutcomeKind::Failed, 7, AuthorityVariant::Human), (OutcomeKind::Done, 0, AuthorityVariant::AgentQuorum)]
+    {
         let (mut world, order) = world_with_open_rollback();
         world.make_change(reset(&[1]));
         assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Err(Refusal::Frozen));
@@ -244,7 +255,7 @@ fn a_reset_keeps_an_unanswered_rollback_open() {
         let report = answer(&world, &order, outcome, &head);
         world.ok(report);
         assert!(world.state.authority.rollbacks.is_empty());
-        assert!(other_agent_proposes(&mut world, MAIN, reopened, 9).is_ok());
+        assert_eq!(other_agent_proposes(&mut world, MAIN, reopened, 9), Ok(variant));
     }
 }
 
@@ -261,5 +272,5 @@ fn a_person_can_report_for_an_executor_that_is_offline() {
     }
     world.make_change(resolve(OutcomeKind::Failed, &order.new));
     assert!(world.state.authority.rollbacks.is_empty());
-    assert!(other_agent_proposes(&mut world, MAIN, 7, 9).is_ok());
+    assert_eq!(other_agent_proposes(&mut world, MAIN, 7, 9), Ok(AuthorityVariant::Human));
 }

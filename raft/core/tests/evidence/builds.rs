@@ -65,6 +65,8 @@ fn a_recovery_can_list_builds_from_their_level_on() {
         (SERVICE_BUILDS_LEVEL, of_services(&[1, 2]), true),
         (SERVICE_BUILDS_LEVEL, of_services(&[2, 1]), false),
         (SERVICE_BUILDS_LEVEL - 1, of_services(&[1, 2]), false),
+        (LATEST_LEVEL, of_services(&[1, 2]), true),
+        (LATEST_LEVEL, of_services(&[2, 1]), false),
     ] {
         let mut world = World::at_level(level);
         let plain = recovery_act(&world, |_| {});

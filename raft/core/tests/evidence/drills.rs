@@ -38,6 +38,19 @@ fn roll_back(world: &mut World, outbox: &mut Outbox, intent: IntentDigest, outco
     world.ok(world.rollback_report(&order, outcome, head, GATE));
 }
 
+/// An operator's drill, with its reset. Every higher mode needs one.
+pub(super) fn prove_rollback(world: &mut World) {
+    let proposal = ProposalV1 {
+        applicable_grant_id: None,
+        asks_persons_optional: Some(true),
+        ..world.proposal("other", DRILL_BRANCH, NO_COMMIT, 99)
+    };
+    let drill = world.freeze_as("governor", &proposal).unwrap();
+    world.finish_approved(drill);
+    roll_back(world, &mut Outbox::new(), drill, OutcomeKind::Done);
+    reset_all(world);
+}
+
 fn has_refused_work(world: &World) -> bool {
     !world.state.authority.declined.repositories.is_empty()
 }

@@ -14,7 +14,11 @@ fn require_rule(world: &mut World, is_required: bool) {
 }
 
 fn with_required_rule() -> World {
-    let mut world = World::with_measurers();
+    with_required_rule_at(LATEST_LEVEL)
+}
+
+fn with_required_rule_at(level: u64) -> World {
+    let mut world = World::with_measurers_at(level);
     assert_eq!(world.refused(requirement(&world, true)), Refusal::KernelFloor, "there is no rule yet");
     world.make_change(rule_change(|_| {}));
     require_rule(&mut world, true);
@@ -87,12 +91,21 @@ fn a_recovery_requires_the_rule_only_from_its_level_on() {
 
 #[test]
 fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
-    let (mut world, mut outbox) = (with_required_rule(), Outbox::new());
+    assert_needs_rollback_and_release(with_required_rule(), &Missing::Rollback);
+}
+
+#[test]
+fn at_level_10_only_the_required_rule_asks_for_a_rollback() {
+    assert_needs_rollback_and_release(with_required_rule_at(FOUNDED_RULE_LEVEL), &Missing::Drill);
+}
+
+fn assert_needs_rollback_and_release(mut world: World, no_rollback: &Missing) {
+    let mut outbox = Outbox::new();
     drill(&mut world, &mut outbox, 8, OutcomeKind::Failed);
     reset_all(&mut world);
-    assert_eq!(missing(&mut world, to_full), Missing::Drill);
+    assert_eq!(missing(&mut world, to_full), *no_rollback);
     drill(&mut world, &mut outbox, 9, OutcomeKind::Done);
-    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(Missing::Drill));
+    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(no_rollback.clone()));
     reset_all(&mut world);
     assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
 
@@ -111,7 +124,7 @@ fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
     assert_replays(&world);
 
     recover(&mut world, |_| {}).unwrap();
-    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(Missing::Drill));
+    assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(no_rollback.clone()));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A higher mode needs evidence and waits. A lower one does neither.
 
+use super::drills::prove_rollback;
 use super::*;
 
 fn to_policy(world: &World) -> ActionPayload {
@@ -13,6 +14,7 @@ fn to_full(world: &World) -> ActionPayload {
 /// The agent is measured for FULL_AUTONOMY. The reviewer has its cases, and no measurement.
 fn before_full_autonomy() -> World {
     let mut world = World::with_rule(|_| {});
+    prove_rollback(&mut world);
     world.make_change(world.amendment(|it| it.allowed_autonomy_modes.push(Mode::FullAutonomy)));
     assert_eq!(missing(&mut world, to_full), Missing::Grant(Mode::FullAutonomy));
     for commit in 1..=3 {
@@ -26,6 +28,7 @@ fn before_full_autonomy() -> World {
 #[test]
 pub(crate) fn m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activation() {
     let mut world = World::with_rule(|_| {});
+    prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
     assert_eq!(propose(&mut world, to_policy), Err(Refusal::NotMeasured));
@@ -45,6 +48,7 @@ pub(crate) fn m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activ
 #[test]
 fn the_mode_in_force_lacks_evidence_like_a_higher_mode() {
     let mut world = World::with_rule(|_| {});
+    prove_rollback(&mut world);
     assert_eq!(world.governance().epoch.active_mode, Mode::PolicyAutonomous);
     let lack = |world: &World, mode| world.state.authority.lack_of_mode(mode);
     world.land_cases(1..=3);
@@ -57,6 +61,7 @@ fn the_mode_in_force_lacks_evidence_like_a_higher_mode() {
 #[test]
 fn refuses_a_higher_mode_whose_intent_ends_during_the_delay() {
     let (mut world, _) = measured();
+    prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     let proposal = ProposalV1 { expires_at: world.now() + MINUTE, ..world.change(to_policy(&world)) };
     assert_eq!(world.freeze_as("governor", &proposal), Err(Refusal::Expired));
@@ -65,6 +70,7 @@ fn refuses_a_higher_mode_whose_intent_ends_during_the_delay() {
 #[test]
 fn an_error_during_the_delay_prevents_the_mode() {
     let (mut world, cases) = measured();
+    prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     let rise = world.commit_change(to_policy(&world));
     world.mark_wrong(cases[0]);
@@ -78,6 +84,7 @@ fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
     world.enrol_as("runner2", ActorKind::Runner);
     world.enrol_as("reviewer", ActorKind::Agent);
     world.make_change(rule_change(|_| {}));
+    prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
     world.measure("agent");
@@ -90,6 +97,7 @@ fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
 #[test]
 fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
     let mut world = World::with_rule(|it| it.mode_release_optional = Some(id("app")));
+    prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
     world.measure("agent");

@@ -175,8 +175,15 @@ fn perform(world: &mut World, request: Digest, act: Act) -> bool {
             return true;
         }
         Act::Decline => {
-            world.alice_declines(world.entry(request).intents().last().unwrap());
-            return true;
+            let review = world.entry(request).intents().last().unwrap();
+            let is_committed = ["claim", "outcome"].contains(&world.phase(request).as_str());
+            if is_committed {
+                let late = world.challenge_command(review, &alice());
+                assert!(world.apply(late).reply.is_err(), "a committed review is answered");
+            } else {
+                world.alice_declines(review);
+            }
+            return !is_committed;
         }
     };
     reply.is_ok()

@@ -42,6 +42,7 @@ fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
         world.propose_mission(BriefV1 { supersedes_optional: Some(mission), ..brief() });
         open(&mut world, mission, &blocker("late-doubt"));
         alice_says(&mut world, mission, MissionDecision::Close(disposition));
+        prove_reset(&mut world, mission);
         let packet = last_packet(&world);
         assert_eq!(packet.disposition, disposition);
         assert_eq!(packet.open_branches, [1]);
@@ -153,7 +154,7 @@ fn ksp_g7_a_brief_from_before_level_11_keeps_its_question_and_its_packet() {
 #[test]
 fn ksp_g7_the_end_of_a_mission_ends_its_intents() {
     let mut world = World::with_runner();
-    let mission = world.start_mission(brief());
+    let mission = world.start_mission(brief_without_reset());
     let landing = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
     let landing = world.freeze(landing);
     world.prepare(landing);
@@ -199,7 +200,7 @@ fn ksp_g11_every_event_of_a_mission_is_a_leaf_without_gaps() {
 pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
     let mut world = World::with_runner();
     let cancelled = world.propose_mission(brief());
-    let open = world.start_mission(brief());
+    let open = world.start_mission(brief_without_reset());
     world.act(cancelled, MissionActV1::Cancel);
     assert_eq!(last_packet(&world).end_number, 1);
     let record = |head, count| MissionCommandV1 { mission: MissionNumber(0), head, act: MissionActV1::Record(count) };
@@ -221,7 +222,7 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
 #[test]
 pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
     let mut world = World::with_runner();
-    let with_more = BriefV1 { places: vec![id("another-host"), id("repo")], ..brief() };
+    let with_more = BriefV1 { places: vec![id("another-host"), id("repo")], ..brief_without_reset() };
     let mission = world.start_mission(with_more);
     world.land_for(mission, NO_COMMIT, 1);
     let claim =

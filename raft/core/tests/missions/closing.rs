@@ -164,7 +164,7 @@ pub(crate) fn an_answer_outlives_records_and_no_other_answer() {
 fn a_stopped_founder_waives_nothing() {
     let mut world = opened(brief());
     world.latch(Outbox::new().red(&world, &RedScope::Subject(id("alice"))));
-    refused_answer(&mut world, WAIVED);
+    assert_eq!(refused_answer(&mut world, WAIVED), Refusal::RedLatched);
     assert_eq!(slot(&world), Some(WORK));
 }
 

@@ -65,6 +65,8 @@ fn a_work_note_changes_only_the_head() {
     world.act_as("worker", note()).unwrap();
     world.act_as("agent", note()).unwrap();
     assert_eq!(world.act_as("other", note()), Err(Refusal::Unauthorized));
+    // The notes keep the question, so an answer to the earlier head stays valid.
+    expected.asked_at = Some(expected.question_head());
     expected.head += 2;
     assert_eq!(*world.mission(WORK), expected);
 }

@@ -58,7 +58,10 @@ fn a_voided_receipt_never_counts_again() {
     world.governance_mut().grants = grants;
     alice_says(&mut world, mission, MissionDecision::Approve);
 
-    world.land_for(mission, NO_COMMIT, 1);
+    // Persons decide the landing of undone work.
+    let again = landing_for(&mut world, mission, MAIN, NO_COMMIT, 1);
+    let again = world.freeze(again);
+    world.finish_approved(again);
     let fresh = verified(&mut world, mission, 1, |_| {});
     assert_eq!(world.refused(report(&world, mission, receipt)), Refusal::StaleScope);
     world.ok(report(&world, mission, fresh));
@@ -67,7 +70,7 @@ fn a_voided_receipt_never_counts_again() {
 #[test]
 fn a_failure_is_recorded_and_the_agent_claims_again_or_gives_up() {
     let mut world = World::with_runner();
-    let mission = world.start_mission(brief());
+    let mission = world.start_mission(brief_without_reset());
     world.land_for(mission, NO_COMMIT, 1);
     let as_failure = |evidence| match evidence {
         RunnerEvidence::Receipt(it) => RunnerEvidence::Failure(it),

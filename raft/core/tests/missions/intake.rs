@@ -38,7 +38,7 @@ pub(crate) fn ksp_g1_of_two_missions_in_one_entry_one_takes_the_slot() {
 #[test]
 fn ksp_g1_the_oldest_mission_that_is_ready_takes_the_free_slot() {
     let mut world = World::with_runner();
-    let first = world.start_mission(brief());
+    let first = world.start_mission(brief_without_reset());
     let stopped = world.start_mission(brief());
     let late = world.propose_mission(brief());
     let soon_over = ready_until(&world, MINUTE);
@@ -118,7 +118,7 @@ fn a_readiness_record_needs_filled_entries_time_and_a_covered_cost() {
 #[test]
 fn ksp_g8_only_a_new_mission_changes_a_confirmed_scope() {
     let mut world = World::with_runner();
-    let old = world.start_mission(brief());
+    let old = world.start_mission(brief_without_reset());
     let scope = world.mission(old).scope.clone();
     let superseded = || MissionDecision::Close(MissionDisposition::Superseded);
     let early = world.alice_answers(old, superseded());
@@ -196,7 +196,7 @@ fn one_agent_alone_cannot_take_all_places() {
 #[test]
 fn an_organism_has_a_limited_number_of_live_missions() {
     let mut world = World::with_runner();
-    let first = world.start_mission(brief());
+    let first = world.start_mission(brief_without_reset());
     let most = MISSIONS_LIVE_MAX as u64;
     let missions = world.state.authority.missions.as_mut();
     let missions = missions.expect("a mission must be live");

@@ -59,7 +59,7 @@ fn ksp_g9_a_founder_alone_does_not_confirm_for_a_contact() {
 #[test]
 fn a_no_before_the_start_asks_for_a_new_readiness_record() {
     let mut world = World::with_runner();
-    let first = world.start_mission(brief());
+    let first = world.start_mission(brief_without_reset());
     let second = world.start_mission(brief());
     alice_says(&mut world, second, MissionDecision::Decline);
     assert_eq!(world.mission(second).readiness, None);

@@ -64,7 +64,7 @@ fn a_red_refuses_a_reservation_and_records_what_was_used() {
     assert_eq!(world.report_as("worker", RunActV1::Reserve(used.clone())), Err(Refusal::Unauthorized));
     reserve(&mut world, "worker", 5).unwrap();
     world.latch(Outbox::new().red(&world, &RedScope::Mission(WORK.id())));
-    assert!(reserve(&mut world, "worker", 6).is_err());
+    assert_eq!(reserve(&mut world, "worker", 6), Err(Refusal::WrongState), "the RED has ended the run");
     used.usage.traffic.refused = std::mem::take(&mut used.usage.traffic.contacted);
     world.report_as("worker", RunActV1::Settle(used.clone())).unwrap();
     assert_eq!(world.mission(WORK).work.usage, used.usage);

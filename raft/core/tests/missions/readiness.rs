@@ -13,7 +13,7 @@ fn next(world: &World, mission: MissionNumber) -> Option<NextAct> {
     world.state.authority.mission_next_act(mission)
 }
 
-fn renew(world: &mut World, mission: MissionNumber) {
+pub(super) fn renew(world: &mut World, mission: MissionNumber) {
     let readiness = ReadinessV1 {
         tools: Vec::new(),
         access: Vec::new(),
@@ -28,7 +28,7 @@ fn renew(world: &mut World, mission: MissionNumber) {
 #[test]
 pub(crate) fn ksp_pb4_readiness_is_proven_before_persons_confirm() {
     let (mut world, mission) = world_with_draft();
-    let working = world.start_mission(brief());
+    let working = world.start_mission(brief_without_reset());
     assert_eq!(next(&world, mission), Some(NextAct::Claim));
     let early = world.alice_answers(mission, MissionDecision::Confirm);
     assert_eq!(world.refused(early), Refusal::NotProven);

@@ -1,6 +1,7 @@
-//! A RED stops the steps of a mission. It never stops records and answers.
+//! A RED stops the steps of a mission. It also stops the proofs of runners, but no answer of a person.
 
 use redlatch_types::event::Event;
+use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::{Bytes, TransactionId};
 
 use super::*;
@@ -33,24 +34,25 @@ pub(crate) fn a_red_stops_the_steps_of_a_mission_and_keeps_its_slot() {
     let mission = world.start_mission(brief());
     let waiting = world.start_mission(brief());
     world.land_for(mission, NO_COMMIT, 1);
+    prove_tests(&mut world, mission);
     let red = Outbox::new().red(&world, &RedScope::Mission(mission.id()));
     let latch = world.latch(red);
-    prove_tests(&mut world, mission);
-    assert_eq!(world.mission(mission).current_step(), Some(1));
+    alice_says(&mut world, mission, MissionDecision::Approve);
+    assert_eq!(world.mission(mission).current_step(), Some(2));
     assert_eq!(slot(&world), Some(mission));
     let stopped_by = world.state.authority.mission_stopped_by(mission);
     assert_eq!(stopped_by, Some(Refusal::RedLatched));
     assert_eq!(world.state.authority.mission_stopped_by(waiting), None);
     world.stop(latch);
-    assert_eq!(world.mission(mission).current_step(), Some(1));
+    assert_eq!(world.mission(mission).current_step(), Some(2));
     world.make_change(reset(&[1]));
-    assert_eq!(world.mission(mission).current_step(), Some(2), "after the reset the mission goes on by itself");
+    assert_eq!(world.mission(mission).current_step(), Some(3), "after the reset the mission goes on by itself");
 }
 
 #[test]
 fn a_red_never_stops_a_person_who_closes_a_mission() {
     let mut world = World::with_runner();
-    let mission = world.start_mission(brief());
+    let mission = world.start_mission(brief_without_reset());
     let red = Outbox::new().red(&world, &RedScope::Everything);
     world.latch(red);
     open(&mut world, mission, &blocker("stopped"));
@@ -70,8 +72,26 @@ fn a_red_stops_the_completion() {
 }
 
 #[test]
-fn a_red_stops_no_readiness_and_no_confirmation() {
+fn a_red_stops_the_proof_of_a_tool_but_no_consent_and_no_confirmation() {
     let mut world = World::with_runner();
+    let [mission, unproven] = [(); 2].map(|()| world.propose_mission(brief_with_readiness()));
+    prove_tool(&mut world, mission);
+    let latch = world.latch(Outbox::new().red(&world, &RedScope::Everything));
+    world.claim_value(unproven, candidate(&world));
+    let receipt = world.command_passed(unproven, "git --version");
+    let proof = world.reading(unproven, &brief_with_readiness().steps[0], receipt);
+    assert_eq!(world.refused(proof), Refusal::RedLatched);
+    alice_says(&mut world, mission, MissionDecision::Approve);
+    alice_says(&mut world, mission, MissionDecision::Confirm);
+    assert_eq!(slot(&world), None);
+    world.stop(latch);
+    world.make_change(reset(&[1]));
+    assert_eq!(slot(&world), Some(mission));
+}
+
+#[test]
+fn below_level_10_a_red_stops_no_readiness_and_no_confirmation() {
+    let mut world = World::with_runner_at(SCOPE_LEVEL - 1);
     let mission = world.propose_mission(brief_with_readiness());
     let red = Outbox::new().red(&world, &RedScope::Mission(mission.id()));
     let latch = world.latch(red);
@@ -123,7 +143,7 @@ fn a_red_that_undoes_a_landing_voids_its_proof_and_later_ones() {
 #[test]
 fn ksp_g7_a_person_ends_a_mission_after_a_failed_rollback() {
     let mut world = World::with_runner();
-    let mission = world.start_mission(brief());
+    let mission = world.start_mission(brief_without_reset());
     let landed = world.land_for(mission, NO_COMMIT, 1);
     let order = order_rollback(&mut world, landed);
     let early = world.alice_answers(mission, CANCELLED);
@@ -142,7 +162,12 @@ fn ksp_g7_a_person_ends_a_mission_after_a_failed_rollback() {
 #[test]
 fn ksp_g7_no_success_over_a_failed_rollback() {
     let mut world = World::with_runner();
-    let mission = world.start_mission(short_brief());
+    // A stop of the proposer would cover the whole mission, so the second agent proposes it.
+    let mission = MissionNumber(1);
+    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionActV1::New(Box::new(short_brief())));
+    world.ok(draft);
+    readiness::renew(&mut world, mission);
+    alice_says(&mut world, mission, MissionDecision::Confirm);
     let fix = BranchV1 { contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"), ..blocker("a-bug") };
     open(&mut world, mission, &fix);
     let landed = world.land_for(mission, NO_COMMIT, 1);

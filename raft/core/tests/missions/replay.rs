@@ -20,12 +20,12 @@ fn recorded_mission() -> World {
     open(&mut world, first, &blocker("full-disk"));
     solve(&mut world, first);
     alice_says(&mut world, first, MissionDecision::Unblock(1));
+    prove_tests(&mut world, first);
     let red = Outbox::new().red(&world, &RedScope::Mission(first.id()));
     let latch = world.latch(red);
-    prove_tests(&mut world, first);
+    alice_says(&mut world, first, MissionDecision::Approve);
     world.stop(latch);
     world.make_change(reset(&[1]));
-    alice_says(&mut world, first, MissionDecision::Approve);
     prove_reset(&mut world, first);
     world.act(first, MissionActV1::Park(1));
     world.act(first, complete());

@@ -3,6 +3,9 @@
 //! A step is three random numbers. Most steps are useful in the current state, and the others are
 //! refused. Afterwards a replay of the leaves checks each event against the state before it.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use redlatch_journal::State;
@@ -304,8 +307,8 @@ fn is_audit(event: &Event) -> bool {
     matches!(event, Event::Refused(..))
 }
 
-/// Runs the steps and checks everything.
-fn run_steps(steps: &[CommandChoice]) {
+/// Runs the steps and checks everything. Adds the kinds of the missions' changes to `reached`.
+fn run_steps(steps: &[CommandChoice], reached: &mut BTreeSet<&'static str>) {
     let mut run = RandomRun::new();
     for step in steps {
         run.step(*step);
@@ -317,6 +320,7 @@ fn run_steps(steps: &[CommandChoice]) {
         let event = replayed.replay(leaf).expect("every leaf must decode");
         if let Event::Mission(event) = &event {
             check_event(&before, event, &replayed.authority);
+            reached.insert(event.change.word());
         }
     }
     assert_replays(&run.world);
@@ -329,9 +333,14 @@ fn random_work_keeps_every_rule_and_replays_to_the_same_state() {
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, rng);
     let steps = proptest::collection::vec(any::<CommandChoice>(), 1..100);
+    let reached = RefCell::new(BTreeSet::new());
     let outcome = runner.run(&steps, |steps| {
-        run_steps(&steps);
+        run_steps(&steps, &mut reached.borrow_mut());
         Ok(())
     });
     assert!(outcome.is_ok(), "{outcome:?}");
+    let reached = reached.into_inner();
+    for change in ["opened", "landed", "proven", "advanced", "closing", "closed"] {
+        assert!(reached.contains(change), "no sequence has reached {change}, only {reached:?}");
+    }
 }

@@ -128,12 +128,18 @@ fn a_recovery_ends_the_run_and_repeats_no_execution_id() {
 #[test]
 fn a_blocking_branch_and_the_end_of_the_mission_end_a_run() {
     let mut world = run_in(RunPhase::MergeWait);
+    let first = world.last_run().id;
     world.act_as("worker", MissionActV1::Branch(Box::new(blocker("any")))).unwrap();
     assert_eq!(ends(&world), [RunEnd::Interrupted]);
     alice_says(&mut world, WORK, MissionDecision::Unblock(1));
     world.run_until(RunPhase::Executing);
     let run = world.last_run().id;
     alice_says(&mut world, WORK, MissionDecision::Close(MissionDisposition::Cancelled));
+    assert_eq!(ends(&world), [RunEnd::Interrupted; 2]);
+    assert_eq!(world.report_about(run, "worker", run_result(2)), Err(Refusal::WrongState));
+    for checkout in [first, run] {
+        world.report_about(checkout, "worker", RunActV1::Clean).unwrap();
+    }
     assert_eq!(world.report_about(run, "worker", run_result(2)), Err(Refusal::UnknownMission));
     assert_replays(&world);
 }

@@ -6,7 +6,7 @@ use super::*;
 fn the_intent_names_the_request_and_spends_the_agents_grant() {
     let mut world = World::with_queue();
     let request = world.ask("worker", 2);
-    assert_eq!(world.carry_to(request, "authorize"), "build request_check checks freeze");
+    assert_eq!(world.carry_to(request, "authorize"), "list build request_check checks freeze");
     let (intent, requested) = (world.intent(world.intent_of(request)), world.entry(request).requested());
     assert_eq!((intent.proposer_subject_id, intent.applicable_grant_id), (id("worker"), Some(world.grant("worker"))));
     assert_eq!(intent.request_optional.as_deref(), Some(&requested));
@@ -74,6 +74,7 @@ pub(crate) fn only_the_named_gate_carries_a_request_and_another_gate_blocks_noth
     world.make_change(enrol(ClientIdentityV1 { actor_kind: ActorKind::Gate, ..new_subject("gate2", NEW_KEY) }));
     world.ask_with("worker", 4, |it| it.executor_subject_id = id("gate2")).unwrap();
     let request = world.ask("agent", 2);
+    world.carry_to(request, "build");
     for subject in ["agent", "alice", "gate2"] {
         for act in [world.build_act(request, |_| {}), QueueActV1::Advance(request)] {
             assert_eq!(world.send(subject, &act), Err(Refusal::Unauthorized));
@@ -86,6 +87,7 @@ pub(crate) fn only_the_named_gate_carries_a_request_and_another_gate_blocks_noth
 fn a_second_service_of_the_gate_repeats_no_step() {
     let mut world = World::with_queue();
     let request = world.ask("agent", 2);
+    world.carry_to(request, "build");
     let build = world.build_act(request, |_| {});
     for phase in ["checks", "authorize", "commit", "claim", "outcome"] {
         world.carry_to(request, phase);
@@ -136,6 +138,7 @@ pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
     for (method, ancestor) in [(LandingMethod::Exact, BASE + 2), (LandingMethod::Rebase, 8)] {
         let mut world = World::with_queue();
         let request = world.ask_with("agent", 2, |it| it.method = method).unwrap();
+        world.carry_to(request, "build");
         assert_eq!(world.build(request, swap(ancestor)), Err(Refusal::CandidateMismatch));
         assert_eq!(world.build(request, |it| it.onto = object(8)), Err(Refusal::StaleHead));
         world.carry_to(request, "landed");
@@ -144,7 +147,9 @@ pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
 
 #[test]
 fn a_result_from_outside_the_queue_counts_only_for_an_exact_commit() {
-    for (method, phases) in [(LandingMethod::Exact, "build"), (LandingMethod::Squash, "build request_check checks")] {
+    for (method, phases) in
+        [(LandingMethod::Exact, "list build"), (LandingMethod::Squash, "list build request_check checks")]
+    {
         let mut world = World::with_queue();
         world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |_| {});
         let request = world.ask_with("agent", 2, |it| it.method = method).unwrap();

@@ -4,12 +4,16 @@ use super::super::rollback::stop_and_undo;
 use super::*;
 
 /// The phases of a request that persons decide, before its claim.
-const UNCLAIMED: [&str; 9] =
-    ["build", "request_check", "checks", "freeze", "persons", "authorize", "prepare", "commit", "claim"];
+const UNCLAIMED: [&str; 10] =
+    ["list", "build", "request_check", "checks", "freeze", "persons", "authorize", "prepare", "commit", "claim"];
 
 /// A request that persons decide, in this phase.
 fn request_in(phase: &str) -> (World, Digest) {
-    let mut world = World::with_queue();
+    request_at_level(LATEST_LEVEL, phase)
+}
+
+fn request_at_level(level: u64, phase: &str) -> (World, Digest) {
+    let mut world = World::with_queue_at(level);
     let request = world.ask(UNGRANTED, 2);
     world.carry_to(request, phase);
     (world, request)
@@ -48,7 +52,7 @@ pub(crate) fn a_red_ends_the_requests_in_its_scope_at_each_step_and_no_reset_res
 #[test]
 fn a_red_on_its_gate_class_or_mission_ends_a_request() {
     for (scope, phase) in
-        [("subject:gate", "stopped"), ("action:land", "stopped"), ("mission:m1", "stopped"), ("mission:m9", "build")]
+        [("subject:gate", "stopped"), ("action:land", "stopped"), ("mission:m1", "stopped"), ("mission:m9", "list")]
     {
         let mut world = World::with_queue();
         world.start_mission(brief());
@@ -118,11 +122,11 @@ fn a_revocation_or_a_new_key_ends_a_request() {
 }
 
 #[test]
-fn after_a_change_of_the_organism_a_request_goes_on_without_its_approval() {
+fn after_a_harmful_change_of_the_organism_a_request_goes_on_without_its_approval() {
     for phase in UNCLAIMED {
         let (mut world, request) = request_in(phase);
         let late = next_command(&world, request);
-        world.make_change(enrol(new_subject("new", NEW_KEY)));
+        world.make_change(enrol(ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject("new", NEW_KEY) }));
         world.carry_to(request, "persons");
         assert!(late.is_none_or(|it| world.apply(it).reply.is_err()), "{phase}");
         world.carry_to(request, "landed");
@@ -150,14 +154,16 @@ fn a_recovery_ends_the_requests_of_the_backup() {
 }
 
 #[test]
-fn a_request_expires_on_time_and_a_committed_one_with_its_claim() {
-    for (phase, lifetime, end) in [
-        ("build", DAY_MS, "expired"),
-        ("persons", DAY_MS, "expired"),
-        ("commit", DAY_MS, "expired"),
-        ("claim", QUEUE_EFFECT_DEADLINE_MS, "not_moved"),
+fn a_request_expires_on_time_and_a_committed_one_loses_its_claim() {
+    for (level, phase, lifetime, end) in [
+        (LATEST_LEVEL, "build", DAY_MS, "expired"),
+        (LATEST_LEVEL, "persons", DAY_MS, "expired"),
+        (LATEST_LEVEL, "commit", DAY_MS, "expired"),
+        (LATEST_LEVEL, "claim", QUEUE_EFFECT_DEADLINE_MS, "drop"),
+        // Below level 11, the missed claim ends the request.
+        (TEAM_LEVEL - 1, "claim", QUEUE_EFFECT_DEADLINE_MS, "not_moved"),
     ] {
-        let (mut world, request) = request_in(phase);
+        let (mut world, request) = request_at_level(level, phase);
         world.tick(world.now() + lifetime - 1);
         assert_eq!(world.phase(request), phase);
         world.tick(world.now() + 1);
@@ -170,7 +176,8 @@ fn a_request_expires_on_time_and_a_committed_one_with_its_claim() {
 fn the_agent_a_person_and_the_gate_each_end_a_request_for_their_own_causes() {
     use RequestEnd::{Refused, Removed, SentBack, Withdrawn};
     let (prepared, request) = request_in("commit");
-    let allowed = [(UNGRANTED, Withdrawn), ("alice", Removed), ("alice", SentBack), ("gate", Refused)];
+    let allowed =
+        [(UNGRANTED, Withdrawn), ("alice", Withdrawn), ("alice", Removed), ("alice", SentBack), ("gate", Refused)];
     for subject in [UNGRANTED, "agent", "alice", "gate"] {
         for cause in RequestEnd::ALL {
             let mut world = World::at(prepared.state.authority.clone(), 1 << 32);
@@ -214,14 +221,18 @@ fn fail_push(world: &mut World) {
 
 #[test]
 fn a_push_that_dies_is_decided_again_a_few_times() {
-    let (mut world, request) = request_in("outcome");
-    for _ in 0..REQUEST_PUSH_RETRIES_MAX {
+    // Below level 11, COMMIT spends the approval.
+    for (level, asks_again) in [(LATEST_LEVEL, false), (TEAM_LEVEL - 1, true)] {
+        let (mut world, request) = request_at_level(level, "outcome");
+        for _ in 0..REQUEST_PUSH_RETRIES_MAX {
+            fail_push(&mut world);
+            let phases = world.carry_to(request, "outcome");
+            assert_eq!((phases.contains("authorize"), phases.contains("persons")), (true, asks_again), "{phases}");
+        }
         fail_push(&mut world);
-        assert!(world.carry_to(request, "outcome").contains("persons"), "COMMIT must spend the approval");
+        assert_eq!(world.phase(request), "not_moved");
+        assert_replays(&world);
     }
-    fail_push(&mut world);
-    assert_eq!(world.phase(request), "not_moved");
-    assert_replays(&world);
 }
 
 #[test]

@@ -39,7 +39,16 @@ fn a_mapped_account_uses_its_grant_and_persons_decide_for_any_other() {
     for (account, is_mapped) in [(MAPPED, true), (13, false)] {
         let mut world = relayed(0);
         let request = world.ask_with("gate", 2, for_account(account, "agent", is_mapped)).unwrap();
-        assert_eq!(world.carry_to(request, "prepare").contains("persons"), !is_mapped);
+        if !is_mapped {
+            // The account may belong to Alice, so Bob must approve too.
+            world.carry_to(request, "persons");
+            world.carry(request).unwrap();
+            let (review, mut bob) = (world.intent_of(request), bob());
+            assert_eq!(world.step_of(request), Some(Step::Persons(review, vec![id("bob")])));
+            let challenge = world.challenge(review, &bob);
+            world.ok(record(&world.approve(challenge, &mut bob)));
+        }
+        assert!(!world.carry_to(request, "prepare").contains("persons"));
         let intent = world.intent(world.intent_of(request));
         assert_eq!((intent.caller_subject_id.as_str(), intent.applicable_grant_id.is_some()), ("agent", is_mapped));
         let summary = redlatch_journal::summary::summary(&intent, &intent.digest());
@@ -90,7 +99,7 @@ fn a_new_mapping_or_a_stop_of_its_subject_ends_the_request_of_an_account() {
     let [mapped, other] =
         [MAPPED, 13].map(|it| world.ask_with("gate", 2, for_account(it, "agent", it == MAPPED)).unwrap());
     set_rules(&mut world, "worker", 0);
-    assert_eq!([mapped, other].map(|it| world.phase(it)), ["revoked", "build"]);
+    assert_eq!([mapped, other].map(|it| world.phase(it)), ["revoked", "list"]);
     world.latch(Outbox::new().red(&world, &id("subject:agent")));
     assert_eq!(world.phase(other), "stopped");
     assert_eq!(world.ask_with("gate", 4, for_account(13, "agent", false)), Err(Refusal::RedLatched));
@@ -101,6 +110,7 @@ fn a_new_mapping_or_a_stop_of_its_subject_ends_the_request_of_an_account() {
 fn a_request_that_waits_for_approvals_on_the_forge_blocks_no_other() {
     let mut world = relayed(1);
     let [waiting, approved] = [2, 4].map(|it| world.ask_with("gate", it, for_account(MAPPED, "agent", true)).unwrap());
+    assert_eq!([waiting, approved].map(|it| world.carry_to(it, "forge")), ["list"; 2]);
     let ready = QueueActV1::Forge(approved, OnForgeV1 { opened_optional: None, is_ready: true });
     assert_eq!(world.send("agent", &ready), Err(Refusal::Unauthorized));
     world.send("gate", &ready).unwrap();

@@ -212,3 +212,37 @@ fn another_log_is_no_new_warning_but_another_failed_test_is() {
         assert_eq!(world.carry_to(request, "landed").contains("persons"), is_new);
     }
 }
+
+#[test]
+fn a_warning_of_level_11_is_the_same_warning_after_the_raise() {
+    let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
+    for (second_run, is_new) in [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)] {
+        let mut world = World::with_queue_at(NOTE_LEVEL - 1);
+        world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
+        let (request, other) = (world.ask(UNGRANTED, 2), world.ask("agent", 4));
+        world.carry_to(request, "checks");
+        world.run_check(request, |it| weakened(it, "test_price", "0.1 s")).unwrap();
+        world.carry_to(request, "persons");
+        world.carry_to(other, "landed");
+        world.carry_to(request, "checks");
+        world.raise_level(NOTE_LEVEL);
+        world.run_check(request, second_run).unwrap();
+        assert_eq!(world.carry_to(request, "landed").contains("persons"), is_new);
+        assert_replays(&world);
+    }
+}
+
+#[test]
+fn a_result_of_level_11_keeps_its_warning_in_an_intent_after_the_raise() {
+    let mut world = World::with_queue_at(NOTE_LEVEL - 1);
+    world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
+    let request = world.ask("agent", 2);
+    world.carry_to(request, "checks");
+    world.run_check(request, |it| weakened(it, "test_price", "0.1 s")).unwrap();
+    world.raise_level(NOTE_LEVEL);
+    assert_eq!(world.carry_to(request, "persons"), "freeze");
+    let review = world.intent_of(request);
+    assert!(redlatch_journal::summary::summary(&world.intent(review), &review).contains("test_price"));
+    world.carry_to(request, "landed");
+    assert_replays(&world);
+}

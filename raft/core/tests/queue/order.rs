@@ -64,10 +64,16 @@ fn a_conflict_an_empty_change_and_an_exact_commit_end_when_the_entry_before_has_
     let (mut world, [first, conflicting, empty]) = three_requests();
     let exact = world.ask_with("reviewer", 16, |it| it.method = LandingMethod::Exact).unwrap();
     world.carry_to(first, "outcome");
+    for request in [conflicting, empty, exact] {
+        assert_eq!(world.phase(request), "list");
+        world.carry(request).unwrap();
+    }
     world.build(conflicting, conflict).unwrap();
     world.build(empty, |it| it.result = BuildResult::Empty).unwrap();
     assert_eq!([conflicting, empty, exact].map(|it| world.phase(it)), ["behind"; 3]);
     world.carry_to(first, "landed");
+    // The exact commit is no fast-forward of the new head.
+    world.build(exact, conflict).unwrap();
     for (request, end) in [(conflicting, "conflict"), (empty, "empty"), (exact, "refused")] {
         assert_eq!(world.carry_to(request, end), "end");
     }
@@ -83,7 +89,7 @@ fn a_new_request_runs_a_failed_check_again() {
     world.run_check(first, failure).unwrap();
     world.carry_to(first, "check_failed");
     let again = world.ask("agent", 2);
-    assert_eq!(world.carry_to(again, "freeze"), "build request_check checks");
+    assert_eq!(world.carry_to(again, "freeze"), "list build request_check checks");
 }
 
 #[test]
@@ -101,12 +107,18 @@ fn two_requests_with_the_same_commit_do_not_replace_each_others_check() {
 #[test]
 fn agents_that_flood_meet_their_quota_and_take_turns() {
     let mut world = World::with_queue();
-    let [first, second] = ["agent", "worker"]
-        .map(|agent| Vec::from_iter((1..).take(REQUESTS_OPEN_PER_SUBJECT_MAX).map(|it| world.ask(agent, it))));
+    let [first, second] = [("agent", 1), ("worker", 10)].map(|(agent, lowest)| {
+        Vec::from_iter((lowest..).take(REQUESTS_OPEN_PER_SUBJECT_MAX).map(|it| world.ask(agent, it)))
+    });
     assert_eq!(world.ask_with("agent", 20, |_| {}), Err(Refusal::LimitExceeded));
     assert_eq!(world.ask("agent", 1), first[0], "a repeat needs no quota");
     let mut turns = Vec::from_iter(first.into_iter().zip(second).flat_map(<[Digest; 2]>::from));
     turns.insert(2, world.ask("fallback", 20));
+    // No request lists the commit of another one, so none has a parent.
+    for request in &turns {
+        let contents = ContentsV1::new(object(u8::MAX), Some(Vec::new()));
+        world.send("gate", &QueueActV1::List(*request, None, contents)).unwrap();
+    }
     assert_eq!(order(&world), turns);
     assert_eq!(turns.into_iter().filter(|it| world.carry(*it).is_ok()).count(), QUEUE_AHEAD_MAX);
 }
@@ -134,7 +146,7 @@ fn the_exact_commit_of_a_run_goes_first_and_is_not_checked_again() {
         |it: &mut LandingRequestV1| (it.method, it.mission_id_optional) = (LandingMethod::Exact, Some(WORK.id()));
     let request = world.ask_with("worker", world.run_commit() - BASE, for_run).unwrap();
     assert_eq!(order(&world), [request, earlier]);
-    assert_eq!(world.carry_to(request, "landed"), "build freeze authorize prepare commit claim outcome");
+    assert_eq!(world.carry_to(request, "landed"), "list build freeze authorize prepare commit claim outcome");
     assert_eq!(world.last_run().phase, RunPhase::Landed);
     assert_replays(&world);
 }

@@ -21,15 +21,16 @@ fn text_for_persons(world: &World, request: Digest) -> String {
 }
 
 #[test]
-fn an_approval_holds_hours_later_on_another_head_until_commit_spends_it() {
+fn an_approval_holds_hours_later_on_another_head_until_its_request_ends() {
     let (mut world, request, review) = approved();
     assert!(text_for_persons(&world, request).contains("approval holds: on any head"));
     world.pass_seconds(12 * 3_600);
     assert_eq!(world.carry_to(request, "commit"), "build request_check checks freeze authorize prepare");
     assert_eq!(world.state.authority.approvals_of(review).count(), 1);
     world.carry_to(request, "claim");
-    assert_eq!(world.state.authority.approvals_of(review).count(), 0);
+    assert_eq!(world.state.authority.approvals_of(review).count(), 1);
     world.carry_to(request, "landed");
+    assert_eq!(world.state.authority.approvals_of(review).count(), 0);
     assert_eq!(world.main_head(), BASE + 2 + 4);
 }
 
