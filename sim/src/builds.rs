@@ -78,9 +78,7 @@ pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<ContentsV1>
     let commit = &payload.land()?.new;
     let path = u32::from_be_bytes(*Digest::of(&commit.0).0.first_chunk()?);
     let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![path], removed: Vec::new() }] };
-    let contents =
-        ContentsV1 { tree: commit.clone(), ancestors_optional: Some(Vec::new()), rebased_from_optional: None };
-    Some(Box::new(contents.with_lines(Some(&lines))))
+    Some(Box::new(ContentsV1::new(commit.clone(), Some(Vec::new())).with_lines(Some(&lines))))
 }
 
 /// The result of a successful build of `commit` for the request. `change` is the digest of the change.

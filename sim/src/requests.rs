@@ -208,7 +208,7 @@ impl Requests {
             }
             QueueChange::Dropped(intent) | QueueChange::TooLarge(intent, _) => self.intent(intent)?.is_dropped = true,
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
-            QueueChange::Listed(own) => self.by_id.get_mut(&id)?.lines = own.lines(),
+            QueueChange::Listed(own) => self.by_id.get_mut(&id)?.lines = own.lines().cloned(),
             QueueChange::Stacked(parent) => self.by_id.get_mut(&id)?.parent = Some(parent.request_id),
             QueueChange::Repeated(_)
             | QueueChange::OnForge(_)

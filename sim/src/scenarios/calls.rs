@@ -68,7 +68,7 @@ pub(super) async fn calls(world: &mut World) -> Result<Workload, Failure> {
 /// In each round two agents ask for the same refund, and the leader is killed. A person approves every frozen call.
 pub(super) async fn repeated(world: &mut World) -> Result<Workload, Failure> {
     world.stage.history().gate.has_effectors = true;
-    let (parties, load) = begin(world).await?;
+    let (_, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
     for (round, (order, is_again, expected_runs)) in REFUNDS.into_iter().enumerate() {
         let leader = first_leader(world).await?;

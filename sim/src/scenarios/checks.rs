@@ -1,7 +1,7 @@
 //! The scenario `checks`: every landing needs a named check. During the checks, the runner dies, the leader dies, and a
 //! RED stops an agent.
 //!
-//! Other scenarios use `start_with_check` and `start_runner` to set up the same check.
+//! Other scenarios use the helpers in this file to set up the same check, and to land with it.
 
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ pub(super) async fn start_runner(world: &mut World, load: &Workload, name: &str)
 /// Starts a task in which an agent proposes a landing, first without the check's receipt and then with it.
 ///
 /// Returns as soon as a runner has begun the check. The returned function gives the outcome once the task has ended.
-async fn begin_landing(
+pub(super) async fn begin_landing(
     world: &mut World,
     load: &Workload,
     agent: u64,
@@ -112,7 +112,10 @@ async fn wait_for_outcome(world: &mut World, landing: impl Fn() -> Option<Outcom
     world.until("the check ends", STEP_TIMEOUT, |_| landing()).await
 }
 
-async fn wait_until_committed(world: &mut World, landing: impl Fn() -> Option<Outcome>) -> Result<(), Failure> {
+pub(super) async fn wait_until_committed(
+    world: &mut World,
+    landing: impl Fn() -> Option<Outcome>,
+) -> Result<(), Failure> {
     let refused = |it| Failure::Unexpected(format!("a checked landing is refused: {it}"));
     let intent = wait_for_outcome(world, landing).await?.map_err(refused)?;
     let is_done = |world: &World| is_committed(&world.stage, intent).then_some(());

@@ -11,14 +11,14 @@ use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 
+use super::checks::{begin_landing, start_runner, start_with_check, wait_until_committed};
 use super::expect;
 use super::organism::{FREE_AGENT, STEP_TIMEOUT, land, run_outside, wait_until_ready};
-use super::parties::begin;
 use crate::faults::Fault;
 use crate::goals::Goal;
 use crate::organism::{AGENTS, OFFICER, node_name};
 use crate::party_faults::all_parties;
-use crate::workload::Workload;
+use crate::workload::{Candidate, Plan, Workload};
 use crate::world::{Failure, World};
 
 /// The feature level of the old build: the lowest level at which an organism does daily work.
@@ -35,7 +35,12 @@ pub(super) async fn rolling(world: &mut World) -> Result<Workload, Failure> {
     for seat in world.seats() {
         seat.install(OLD_LEVEL);
     }
-    let (parties, load) = begin(world).await?;
+    let (parties, load) = start_with_check(world).await?;
+    let _runner = start_runner(world, &load, "runner").await?;
+    // The free agent makes no load, because it could withdraw the scenario's own landings.
+    for agent in (1..=AGENTS).filter(|it| *it != FREE_AGENT) {
+        load.start_agent(world, agent, Plan { pause_ms: 2_500, ..Plan::default() });
+    }
     for party in all_parties() {
         parties.kill(party);
         world.run(INSTALL_TIME).await?;
@@ -56,15 +61,27 @@ pub(super) async fn rolling(world: &mut World) -> Result<Workload, Failure> {
         world.until("the new build runs", STEP_TIMEOUT, runs).await?;
     }
     reach(world, &load, Goal::Revoke(AGENTS)).await?;
-    ask_for_raise(world, &load).await?;
-    expect_level(world, LATEST_LEVEL).await?;
-    land(world, &parties, &load, FREE_AGENT, "at the latest level").await?;
+    raise_during_a_check(world, &load).await?;
     reach(world, &load, Goal::Revoke(AGENTS - 1)).await?;
     world.apply_fault(Fault::PowerLossEverywhere(0));
     world.apply_fault(Fault::StartAll);
     land(world, &parties, &load, FREE_AGENT, "after the power was gone").await?;
     expect_level(world, LATEST_LEVEL).await?;
     Ok(load)
+}
+
+/// One check ends before the raise, and another one runs during the raise. The journal refuses the second receipt for
+/// its old form, so the runner must run that check again.
+async fn raise_during_a_check(world: &mut World, load: &Workload) -> Result<(), Failure> {
+    let landing = begin_landing(world, load, FREE_AGENT, Candidate::Good).await?;
+    wait_until_committed(world, landing).await?;
+    let landing = begin_landing(world, load, FREE_AGENT, Candidate::Good).await?;
+    expect_level(world, OLD_LEVEL).await?;
+    ask_for_raise(world, load).await?;
+    expect_level(world, LATEST_LEVEL).await?;
+    wait_until_committed(world, landing).await?;
+    let begun = load.counts().of("checks begun");
+    expect(begun == 3, || format!("{begun} checks have begun, expected 3"))
 }
 
 async fn expect_level(world: &mut World, expected: u64) -> Result<(), Failure> {

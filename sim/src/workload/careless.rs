@@ -383,7 +383,8 @@ impl<'a> Careless<'a> {
             blocks: Vec::new(),
             requested_optional: None,
         };
-        let receipt = check_receipt(self.organism, &check_job, job.request_id, Candidate::Good);
+        let level = self.state.feature_level();
+        let receipt = check_receipt(self.organism, &check_job, job.request_id, Candidate::Good, level);
         named("check", RawCommand::ReportCheck(receipt))
     }
 

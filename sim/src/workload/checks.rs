@@ -20,8 +20,8 @@ use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckTermsV1, CheckV1, CheckedV1, GateVerdict, GitRef,
-    LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
+    ActionPayload, ActorKind, CheckJobV1, CheckNotesV1, CheckRequestV1, CheckTermsV1, CheckV1, CheckedV1, GateVerdict,
+    GitRef, LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
@@ -82,12 +82,13 @@ pub(super) fn check() -> CheckV1 {
     }
 }
 
-/// The runner's receipt for a request.
+/// The runner's receipt for a request, in the form of this feature level.
 pub(super) fn check_receipt(
     organism: &Organism,
     job: &CheckJobV1,
     request_id: EventId,
     candidate: Candidate,
+    feature_level: u64,
 ) -> Envelope {
     organism.changed_gate_receipt(job.request.land.candidate_digest(), |it| {
         it.gate_id = job.check.name.clone();
@@ -111,6 +112,7 @@ pub(super) fn check_receipt(
             request_id,
             blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
         });
+        it.set_notes(CheckNotesV1::default(), feature_level);
     })
 }
 
@@ -169,6 +171,8 @@ impl Workload {
         let Ok(Event::CheckRequested(job, origin)) = Event::from_canonical(&leaf) else {
             return Err("the leader has named another leaf".to_owned());
         };
+        // The real runner also reads the level before the check begins.
+        let level = self.wait_for(|it| Some(it.feature_level())).await;
         self.stage.note(Who::World, "a runner begins a check");
         self.count("checks begun");
         let mut unfinished = Unfinished(Some(self));
@@ -178,7 +182,7 @@ impl Workload {
         let mut candidates = [Candidate::Broken, Candidate::Redefining, Candidate::Weakening].into_iter();
         let candidate = candidates.find(|it| job.request.land.new.0[0] == *it as u8);
         let candidate = candidate.unwrap_or(Candidate::Good);
-        let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate);
+        let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate, level);
         let report = RawCommand::ReportCheck(receipt).to_canonical();
         while nodes.submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await.is_err() {
             sleep(POLL_INTERVAL).await;

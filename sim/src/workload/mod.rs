@@ -138,9 +138,12 @@ impl Workload {
 
     /// Starts the agents. A world with the real parties needs no other part of the basic workload.
     pub fn agents(&self, world: &World, plan: Plan) {
-        for agent in 1..=AGENTS {
-            world.spawn(agent::run(self.clone(), agent, plan));
-        }
+        (1..=AGENTS).for_each(|agent| self.start_agent(world, agent, plan));
+    }
+
+    /// Starts one agent.
+    pub(crate) fn start_agent(&self, world: &World, agent: u64, plan: Plan) {
+        world.spawn(agent::run(self.clone(), agent, plan));
     }
 
     /// A workload without running processes. The caller starts what it needs.
