@@ -22,10 +22,6 @@ use crate::process::{Answer, Process, STEP_TIMEOUT, command, metrics, page};
 use crate::steps::Failpoints;
 use crate::{StateFolder, binary, eventually, home};
 
-/// Placeholders in an organism that an earlier release left: the folder of the test, and the tool.
-const EARLIER_FOLDER: &str = "@FOLDER@";
-const EARLIER_TOOL: &str = "@REDLATCH@";
-
 const LOOPBACK: &str = "127.0.0.1:";
 
 thread_local! {
@@ -68,31 +64,6 @@ impl Launcher {
         Answer::of(&mut init).assert_exit(0, &["DEVELOPMENT"]);
         move_ports(&launcher.organism_folder());
         launcher
-    }
-
-    /// Adopts the organism that an earlier release left in `folder`, and starts nothing.
-    pub(crate) fn adopt(folder: StateFolder, names: &[&'static str]) -> Launcher {
-        let has_failpoints = false;
-        let launcher = Launcher::new(folder, names, has_failpoints);
-        launcher.adopt_paths_and_ports();
-        std::fs::create_dir_all(launcher.organism_folder().join("logs")).expect("writable");
-        launcher
-    }
-
-    /// Replaces the placeholders for paths in all text files, and all ports.
-    fn adopt_paths_and_ports(&self) {
-        let folder = self.folder.path().display().to_string();
-        let tool = binary("redlatch").display().to_string();
-        for path in files_below(&self.organism_folder()) {
-            let Ok(text) = std::fs::read_to_string(&path) else {
-                continue;
-            };
-            let new = text.replace(EARLIER_FOLDER, &folder).replace(EARLIER_TOOL, &tool);
-            if new != text {
-                std::fs::write(&path, new).expect("the folder of this test is writable");
-            }
-        }
-        move_ports(&self.organism_folder());
     }
 
     /// The test's folder, which contains the organism's folder.

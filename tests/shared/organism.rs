@@ -16,7 +16,7 @@ use crate::author::{Author, git};
 use crate::home::{self, Home};
 use crate::launcher::Launcher;
 use crate::process::{Answer, Process, STEP_TIMEOUT, command, metrics};
-use crate::{StateFolder, binary, eventually};
+use crate::{binary, eventually};
 
 pub use crate::launcher::Loss;
 
@@ -91,12 +91,6 @@ impl Organism {
         let organism = Organism::launch(Launcher::create(what, &PROCESSES, has_failpoints));
         eventually("a quorum key", STEP_TIMEOUT, || (organism.status()["quorum_key_epoch"] == "1").then_some(()));
         organism
-    }
-
-    /// Starts the organism that an earlier release left in `folder`. [`Launcher::path`] finds the
-    /// other files there.
-    pub fn start_earlier(folder: StateFolder) -> Organism {
-        Organism::launch(Launcher::adopt(folder, &PROCESSES))
     }
 
     fn launch(mut launcher: Launcher) -> Organism {
