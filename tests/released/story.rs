@@ -95,7 +95,7 @@ const FOURTH: Format = Format {
     receipts: (&["marker-1"], "trust-policy.txt"),
     finish_open_work: |saved| {
         assert_eq!(saved.ask("mission show m1")["state"], "complete");
-        approve_request(saved, "c0a96695680e", "approver");
+        approve_request(saved, REQUEST_OF_FOURTH, "approver");
         assert_eq!(saved.last_subject(), "Rename a test");
     },
     land: land_after_check,
@@ -124,6 +124,8 @@ const FIFTH: Format = Format {
     // One of these commands is `land`.
     land: |saved| saved.assert_answers_have_their_members("c9f8cfd8/answers.txt"),
 };
+
+const REQUEST_OF_FOURTH: &str = "c0a96695680e";
 
 /// The open request of format 5, its intent, and the intent of the open call.
 const OWNED_REQUEST: &str = "e0c8d5b71934";
@@ -306,6 +308,15 @@ fn upgrades_and_restores_format_4_with_a_refused_raise_in_its_log() {
 #[test]
 fn upgrades_and_restores_format_5() {
     FIFTH.tell_story();
+}
+
+#[test]
+fn a_person_ends_a_request_of_a_held_organism() {
+    let saved = SavedOrganism::unpack(FOURTH.archive, FOURTH.time);
+    let _parties = saved.start_parties();
+    saved.wait_for(&format!("queue show {REQUEST_OF_FOURTH}"), "state", "persons");
+    let ended = saved.insist(&format!("--as approver queue remove {REQUEST_OF_FOURTH} --may-ask-again --reason later"));
+    assert_eq!(ended["state"], "removed");
 }
 
 /// A reset voids open intents, so this test raises the level without a stop.

@@ -36,8 +36,8 @@ pub struct Listing {
     pub ancestors: Vec<Bytes>,
     /// The owner rules that the landing touches. [`PathRules::listed_in`] reads them.
     pub touched_rules_optional: Option<Bytes>,
-    /// The changed lines.
-    pub lines_optional: Option<ChangedLinesV1>,
+    /// The changed lines, or their bytes if they are malformed or too many.
+    pub lines_optional: Option<Result<ChangedLinesV1, Bytes>>,
 }
 
 impl ContentsV1 {
@@ -69,7 +69,7 @@ impl ContentsV1 {
 
     /// The listed lines.
     pub fn lines(&self) -> Option<&ChangedLinesV1> {
-        self.listing_optional.as_ref()?.lines_optional.as_ref()
+        self.listing_optional.as_ref()?.lines_optional.as_ref()?.as_ref().ok()
     }
 
     /// Lists the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
@@ -85,7 +85,7 @@ impl ContentsV1 {
     #[must_use]
     pub fn with_lines(mut self, lines: Option<&ChangedLinesV1>) -> ContentsV1 {
         if let Some(listing) = &mut self.listing_optional {
-            listing.lines_optional = lines.cloned();
+            listing.lines_optional = lines.cloned().map(Ok);
         }
         self
     }

@@ -26,22 +26,25 @@ impl Stored for records::Listing {
     type Form = Listing;
 
     fn lift(Listing(mut ancestors): Listing) -> Self {
-        let lines_optional = take_last(&mut ancestors, LINES, |encoded| {
-            ChangedLinesV1::from_canonical(encoded).ok().filter(ChangedLinesV1::is_within_limits)
+        let lines_optional = take_last(&mut ancestors, LINES).map(|encoded| {
+            ChangedLinesV1::from_canonical(&encoded.0).ok().filter(ChangedLinesV1::is_within_limits).ok_or(encoded)
         });
-        let touched_rules_optional = take_last(&mut ancestors, TOUCHED_RULES, |list| Some(Bytes(list.to_vec())));
+        let touched_rules_optional = take_last(&mut ancestors, TOUCHED_RULES);
         Self { ancestors, touched_rules_optional, lines_optional }
     }
 
     fn lower(&self) -> Listing {
         let touched_rules = self.touched_rules_optional.iter().map(|it| Bytes([TOUCHED_RULES, &it.0].concat()));
-        let lines = self.lines_optional.iter().map(|it| Bytes([LINES, &it.to_canonical()].concat()));
+        let lines = self.lines_optional.iter().map(|lines| match lines {
+            Ok(lines) => Bytes([LINES, &lines.to_canonical()].concat()),
+            Err(encoded) => Bytes([LINES, &encoded.0].concat()),
+        });
         Listing(self.ancestors.iter().cloned().chain(touched_rules).chain(lines).collect())
     }
 }
 
-fn take_last<T>(elements: &mut Vec<Bytes>, tag: &[u8], read: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
-    let value = read(elements.last()?.0.strip_prefix(tag)?)?;
+fn take_last(elements: &mut Vec<Bytes>, tag: &[u8]) -> Option<Bytes> {
+    let value = Bytes(elements.last()?.0.strip_prefix(tag)?.to_vec());
     elements.pop();
     Some(value)
 }
@@ -52,11 +55,9 @@ impl records::Listing {
     pub fn elements_checked_as_ids(&self, feature_level: u64) -> Vec<Bytes> {
         let Listing(mut elements) = self.lower();
         if feature_level >= TEAM_LEVEL {
-            let ends_with_lines = elements.last().is_some_and(|it| it.0.starts_with(LINES));
-            let before_lines = elements.iter().rev().nth(usize::from(ends_with_lines));
-            let touched_rules = before_lines.and_then(|it| it.0.strip_prefix(TOUCHED_RULES));
-            let has_touched_rules = touched_rules.is_some_and(|it| it.len() <= TOUCHED_RULES_BYTES_MAX);
-            let has_lines = self.lines_optional.as_ref().is_some_and(ChangedLinesV1::is_within_limits);
+            let has_touched_rules =
+                self.touched_rules_optional.as_ref().is_some_and(|it| it.0.len() <= TOUCHED_RULES_BYTES_MAX);
+            let has_lines = self.lines_optional.iter().flatten().any(ChangedLinesV1::is_within_limits);
             elements.truncate(elements.len() - usize::from(has_touched_rules) - usize::from(has_lines));
         }
         elements
@@ -91,7 +92,7 @@ mod tests {
         let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), no_lines()]));
         assert_eq!(listing.ancestors, [id()]);
         assert_eq!(listing.touched_rules_optional, Some(Bytes(vec![1, 1])));
-        assert_eq!(listing.lines_optional, Some(ChangedLinesV1::default()));
+        assert_eq!(listing.lines_optional, Some(Ok(ChangedLinesV1::default())));
         assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL), [id()]);
         assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL - 1).len(), 3);
     }
@@ -107,6 +108,13 @@ mod tests {
             let listing: records::Listing = lifted(&Listing(elements.clone()));
             assert!(listing.elements_checked_as_ids(TEAM_LEVEL).iter().any(|it| *it != id()), "{elements:?}");
         }
+    }
+
+    #[test]
+    fn malformed_lines_hide_neither_the_rules_nor_the_end_of_the_ancestors() {
+        let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), lines(b"?")]));
+        assert_eq!(listing.ancestors, [id()]);
+        assert_eq!(listing.touched_rules_optional, Some(Bytes(vec![1, 1])));
     }
 
     proptest! {

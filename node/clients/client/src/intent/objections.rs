@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_proto::v1;
-use redlatch_types::limits::NOTE_LEVEL;
 use redlatch_types::records::{Text, VoteVerdict, marks_only_too_large};
 
 use crate::escape;
@@ -51,10 +50,10 @@ impl Objections {
     /// If only its size keeps the change from being approved, returns the sentence that names the exceeded limit.
     ///
     /// At least `threshold` verifiers must either approve or object only to the size, and at least one of them must
-    /// have a finding about the size.
-    pub(crate) fn only_size(&self, threshold: u64, feature_level: u64) -> Option<Text> {
+    /// have a finding about the size. An intent from below level 12 names no level, and its findings say this in words.
+    pub(crate) fn only_size(&self, threshold: u64, intent_level: Option<u64>) -> Option<Text> {
         let is_size = |finding: &&v1::ProgressFinding| {
-            finding.is_only_too_large || (feature_level < NOTE_LEVEL && marks_only_too_large(&finding.sentences))
+            finding.is_only_too_large || (intent_level.is_none() && marks_only_too_large(&finding.sentences))
         };
         let accepts_content = |vote: &&v1::ProgressVote| {
             let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
@@ -91,6 +90,7 @@ impl Objections {
 #[cfg(test)]
 mod tests {
     use redlatch_base::exit::ExitCode;
+    use redlatch_types::limits::NOTE_LEVEL;
 
     use super::*;
 
@@ -141,13 +141,13 @@ mod tests {
             let votes = vec![vote(vec![size.clone()]), vote(last_findings)];
             Objections { votes, ..Objections::default() }.only_size(2, level)
         };
-        assert_eq!(only_size(vec![size.clone()], NOTE_LEVEL), Some(Text::lossy(limit)));
-        assert_eq!(only_size(vec![size.clone(), rejection("file large has a key", false)], NOTE_LEVEL), None);
-        assert_eq!(only_size(Vec::new(), NOTE_LEVEL), None, "the findings of this rejection have not arrived");
+        assert_eq!(only_size(vec![size.clone()], Some(NOTE_LEVEL)), Some(Text::lossy(limit)));
+        assert_eq!(only_size(vec![size.clone(), rejection("file large has a key", false)], Some(NOTE_LEVEL)), None);
+        assert_eq!(only_size(Vec::new(), Some(NOTE_LEVEL)), None, "the findings of this rejection have not arrived");
 
         let in_words = || vec![rejection("size: nothing else speaks against the change", false)];
-        assert_eq!(only_size(in_words(), NOTE_LEVEL), None, "no sentence decides");
-        assert_eq!(only_size(in_words(), NOTE_LEVEL - 1), Some(Text::lossy(limit)));
+        assert_eq!(only_size(in_words(), Some(NOTE_LEVEL)), None, "no sentence decides");
+        assert_eq!(only_size(in_words(), None), Some(Text::lossy(limit)));
     }
 
     #[test]

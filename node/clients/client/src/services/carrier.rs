@@ -526,7 +526,7 @@ impl Carried<'_> {
             matches!(cause.refusal(), Some(Refusal::Unauthorized | Refusal::Expired | Refusal::BudgetExceeded));
         let pause = OUTAGE_PAUSE * (1 << self.entry.intents_frozen.saturating_sub(1).min(8));
         let threshold = self.rules.constitution.independence_spec.quorum_threshold;
-        let too_large = watch.objections.only_size(threshold, self.rules.feature_level);
+        let too_large = watch.objections.only_size(threshold, watch.record().feature_level_optional);
         Ok(match cause.prospect {
             Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
             _ if let Some(limit) = too_large => Some(QueueActV1::TooLarge(self.entry.id, intent, limit)),

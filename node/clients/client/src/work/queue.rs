@@ -199,6 +199,10 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the request has ended or is committed, or if it belongs to another agent.
     pub async fn withdraw_request(&self, id: Digest, reason: &str) -> Result<QueueEntry, Failure> {
+        // In a held organism only the agent can withdraw, and no removal counts as a "no".
+        if self.for_call().await?.in_force().await?.is_held() {
+            return self.remove_request(id, reason).await;
+        }
         self.end_request(id, RequestEnd::Withdrawn, &[reason.to_owned()]).await
     }
 

@@ -23,7 +23,8 @@ impl Draw for RepeatRule {
 
 impl Draw for Listing {
     fn draw(g: &mut Gen) -> Listing {
-        Listing { ancestors: g.draw(), touched_rules_optional: g.draw(), lines_optional: g.draw() }
+        let lines: Option<ChangedLinesV1> = g.draw();
+        Listing { ancestors: g.draw(), touched_rules_optional: g.draw(), lines_optional: lines.map(Ok) }
     }
 }
 
