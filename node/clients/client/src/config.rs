@@ -142,7 +142,6 @@ mod tests {
         let sources = Sources::none().flag("missions.hosts", "example.org,localhost");
         let config: ClientConfig = config::load(&sources).expect("valid");
         assert_eq!(config.missions.hosts, ["example.org", "localhost"]);
-        // Otherwise an earlier build could not read a new file.
         let unset = config::print(&ClientConfig::default()).expect("printed");
         for table in ["missions", "verifiers", "backup", "brain"] {
             assert!(!unset.contains(table), "{unset}");

@@ -42,7 +42,6 @@ pub struct GateConfig {
     pub diagnostics: String,
     /// How long a candidate or evidence ref stays after nothing needs it, in milliseconds. Only the gate's service removes
     /// such refs.
-    #[serde(skip_serializing_if = "is_usual_grace")]
     pub unused_refs_ms: u64,
     /// `host:port` of every node's client listener, by node name. May include nodes that join later.
     pub nodes: BTreeMap<String, String>,
@@ -65,7 +64,7 @@ impl Default for GateConfig {
             hold_line_freshness_ms: millis(hold_line_freshness),
             sentinel: String::new(),
             diagnostics: String::new(),
-            unused_refs_ms: UNUSED_REFS_MS,
+            unused_refs_ms: 10 * 60 * 1_000,
             nodes: BTreeMap::new(),
             tls: Tls::default(),
         }
@@ -74,12 +73,4 @@ impl Default for GateConfig {
 
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
-}
-
-const UNUSED_REFS_MS: u64 = 10 * 60 * 1_000;
-
-/// Whether `unused_refs_ms` has its default. The key is then left out of the written file, so that earlier builds,
-/// which do not know the key, can read the file.
-fn is_usual_grace(ms: &u64) -> bool {
-    *ms == UNUSED_REFS_MS
 }
