@@ -17,6 +17,7 @@
 //! claim stays open as long as a retry of the push may pass. The first push has certainly not moved
 //! the ref, so the retry cannot be a second move.
 
+use redlatch_base::exit::ExitCode;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::Monotonic;
 use redlatch_types::records::OutcomeKind;
@@ -321,7 +322,11 @@ pub async fn settle_unstored(
     repository: &impl Repository,
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
-    let work = gate.work(None, Vec::new()).await?;
+    let work = match gate.work(None, Vec::new()).await {
+        // The nodes list no landings to a revoked gate, and it must still finish its rollbacks.
+        Err(GateError::Failed(failure)) if failure.code == ExitCode::Refused => return Ok(0),
+        listed => listed?,
+    };
     let stored = state.claims()?;
     let unstored = work.landings.iter().filter(|landing| {
         let is_its_claim = |it: &OpenClaim| it.intent.0.0[..] == landing.intent_digest;
