@@ -6,8 +6,8 @@
 
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::eventually;
-use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
-use serde_json::json;
+use redlatch_types::limits::{FIRST_LEVEL, LATEST_LEVEL, WORK_LEVEL};
+use serde_json::{Value, json};
 
 use super::released_text;
 use super::saved::{SavedOrganism, assert_contains};
@@ -122,7 +122,10 @@ const FIFTH: Format = Format {
         accept_second_mission(saved);
     },
     // One of these commands is `land`.
-    land: |saved| saved.assert_answers_have_their_members("c9f8cfd8/answers.txt"),
+    land: |saved| {
+        saved.insist("brain note 'The total includes shipping' --on shop.py:total");
+        saved.assert_answers_have_their_members("c9f8cfd8/answers.txt");
+    },
 };
 
 const REQUEST_OF_FOURTH: &str = "c0a96695680e";
@@ -183,7 +186,10 @@ impl Format {
     fn read(&self, saved: &SavedOrganism) {
         let status = eventually("all parties answer", STEP_TIMEOUT, || {
             let upgrade = saved.run("upgrade check").json();
-            let has_all_parties = upgrade["obstacles"].is_array() && upgrade["obstacles"] == upgrade["raise_obstacles"];
+            // The first release gave the operator no addresses of verifiers.
+            let is_unknown =
+                |party: &Value| self.level == FIRST_LEVEL && party["party"].to_string().contains("verifier/");
+            let has_all_parties = upgrade["parties"].as_array()?.iter().all(|it| it["note"] == "" || is_unknown(it));
             Some(saved.run("status").json()).filter(|it| has_all_parties && it["stop_path_proven"] == true)
         });
         assert_eq!(status["feature_level"], self.level.to_string());
@@ -330,7 +336,10 @@ fn intents_of_level_11_still_need_their_owner_after_the_raise() {
 
     let show = format!("queue show {OWNED_REQUEST}");
     for intent in [OWNED_REVIEW, OWNED_CALL] {
-        saved.ask(&format!("--as approver approve --yes {intent}"));
+        eventually("the approval is not enough", STEP_TIMEOUT, || {
+            let answer = saved.run(&format!("--as approver approve --yes {intent} --wait 2"));
+            answer.err.contains("approval accepted: 1 more needed").then_some(())
+        });
         assert_eq!(saved.ask(&format!("intent show {intent}"))["state"], "undecided");
     }
     assert_eq!(saved.ask(&show)["state"], "persons");

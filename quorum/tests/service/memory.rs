@@ -69,7 +69,8 @@ async fn a_known_vote_key_on_an_empty_disk_never_votes() {
     let mut quorum = Quorum::with_key().await;
     quorum.stop("v1").await;
     quorum.disks.insert("v1", SimDisk::new());
-    // No peer is online to remember the earlier boot. The verifier answers nothing until two peers have answered.
+    // No peer or node is online to remember the earlier boot. The verifier answers nothing until two peers have answered.
+    quorum.journal.cluster.set_down(true);
     for peer in ["v2", "v3", "v4"] {
         quorum.stop(peer).await;
     }

@@ -40,13 +40,15 @@ impl Bench {
     fn trip(&mut self, agent: (&str, u8), mission: &str) -> Vec<RedCall> {
         self.serial += 1;
         let reference = format!("refs/heads/{}", self.serial);
-        let mut proposal = self.world.proposal(agent.0, &reference, 0, 7);
-        proposal.mission_id_optional = Some(id(mission));
+        let proposal = self.world.proposal(agent.0, &reference, 0, 7);
         let command = self.world.freeze_command(agent.1, agent.0, &proposal);
         self.world.ok(command);
-        let frozen = self.world.events.iter().rev();
-        let frozen = frozen.clone().find(|it| matches!(it, Event::Frozen(..)));
-        let freeze = prove(self.world.scope(), frozen.unwrap());
+        let mut frozen = self.world.events.iter().rfind(|it| matches!(it, Event::Frozen(..))).unwrap().clone();
+        // The judge reads only the leaf, so the journal needs no such mission.
+        if let Event::Frozen(_, _, intent, _) = &mut frozen {
+            intent.mission_id_optional = Some(id(mission));
+        }
+        let freeze = prove(self.world.scope(), &frozen);
         let governance = self.world.governance();
         let facts = FreezeFacts {
             freeze: &freeze,

@@ -340,6 +340,8 @@ async fn an_epoch_that_was_hidden_before_a_later_change_is_read_again() {
     let genesis = bench.world(|world| world.events[0].clone());
     bench.parties.cluster.replace_leaf(1, hidden, &genesis);
     let root = bench.outbox.root;
+    // A round ends with a change, so no test pulse may follow the act.
+    bench.world(|world| world.sends_pulses = false);
     bench.act(|it, _| it.old_outbox_root_optional = Some(root));
     let epochs = |bench: &Bench| {
         let known = bench.follower.trust().in_force().autonomy_epoch;

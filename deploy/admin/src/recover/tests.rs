@@ -148,7 +148,7 @@ fn a_node_whose_removal_is_lost_does_not_return() {
     let (_place, folder) = saved(&world);
     let mut last = world.governance().roster;
     last.roster_epoch = last.roster_epoch.next();
-    last.nodes[2].log_key = key(250).public_key();
+    last.nodes[2] = redlatch_kit::roster_node(4, last.nodes[2].seat);
     let known = Known::default();
     let rosters = [last.clone(), world.governance().roster];
     let collected = backup(&folder).collect(Answers::default(), &rosters, &known);

@@ -138,6 +138,7 @@ async fn denies_a_push_if_a_red_arrives_after_the_claim() {
 async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use redlatch_kit::journal::NO_COMMIT;
     use redlatch_types::Bytes;
+    use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
     use redlatch_types::records::{ActionPayload, BaseV1, ProtectionV1, Text, Tier};
 
     let bench = Bench::new().await;
@@ -161,6 +162,9 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
             if let ActionPayload::Land(land) = &mut proposal.payload {
                 land.new = Bytes(hex::decode(b).expect("hex"));
             }
+            // Only a landing that was decided before the upgrade can have a free base.
+            let level = if base.is_some() { SCOPE_LEVEL - 1 } else { LATEST_LEVEL };
+            world.state.authority.governance.as_mut().expect("founded").feature_level = level;
             let intent = world.freeze_as("agent", &proposal).expect("accepted");
             world.commit_approved(intent);
             intent

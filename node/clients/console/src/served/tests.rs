@@ -245,7 +245,7 @@ async fn a_logout_ends_its_session_on_the_server() {
 #[tokio::test]
 async fn refuses_a_login_below_its_feature_level_or_without_the_client_key() {
     let early = Browser::new(InForce { feature_level: TEAM_LEVEL - 1, ..rules() });
-    assert!(text(early.send("POST", "/login/question", "").await).await.contains("raise-level"));
+    assert!(text(early.send("POST", "/login/question", "").await).await.contains("upgrade check"));
     let folder = tempfile::tempdir().unwrap();
     let keyless = Browser { console: behind_login(&context(rules()), folder.path().to_owned()), ..early };
     let answer = text(keyless.answer(&keyless.sign(phone(), ORIGIN).await).await).await;
