@@ -78,7 +78,12 @@ pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
 
 fn promote(grant: &AutonomyGrantV1, max_tier: Tier, replaces: Option<&AutonomyGrantV1>) -> PromotionPayload {
     PromotionPayload {
-        grant: AutonomyGrantV1 { max_tier, promotion_receipt_id: Digest::ZERO, ..grant.clone() },
+        grant: AutonomyGrantV1 {
+            max_tier,
+            promotion_receipt_id: Digest::ZERO,
+            restorable_tier_optional: None,
+            ..grant.clone()
+        },
         replaces_optional: replaces.map(AutonomyGrantV1::id),
         dataset_digest: Digest::of(b"dataset"),
         rollback_digest: Digest::of(b"rollback"),

@@ -79,6 +79,8 @@ impl<'a> Careless<'a> {
     /// and the second adds the check. `None` if both are done.
     pub(super) fn preparation(&self) -> Option<ActionPayload> {
         if self.governance.repositories.is_empty() {
+            let mut subjects = Vec::from_iter([PRINCIPAL, CALLER].into_iter().chain(PERSONS).map(parse_name));
+            subjects.sort();
             let added = RepositoryPayload {
                 repository: RepositoryV1 { name: parse_name(REALM), url: Text::lossy("simulated") },
                 gate: ClientIdentityV1 {
@@ -88,7 +90,7 @@ impl<'a> Careless<'a> {
                     scopes: vec![parse_name(REALM)],
                     ..client(self.organism, 0, 0)
                 },
-                subjects: [PRINCIPAL, CALLER].map(parse_name).into(),
+                subjects,
                 constitution_optional: None,
             };
             let change = SubjectPayload::AddRepository(Box::new(added));
