@@ -324,14 +324,14 @@ mod tests {
 
         let jobs = |scope: &str| {
             let red = |world: &mut World| _ = world.latch(Outbox::new().red(world, &id(scope)));
-            let mut world = World::with_runner_at(9);
+            let mut world = World::with_runner();
             let mission = world.start_mission(brief());
             world.land_for(mission, NO_COMMIT, 1);
             world.claim_value(mission, digest("commit"));
             red(&mut world);
             let proofs = open_jobs(&world.state.authority, &world.governance().subjects[&id("runner")]);
 
-            let mut world = World::with_crew_at(9);
+            let mut world = World::with_crew();
             let places = vec![id("docs"), id("repo")];
             world.start_mission(redlatch_types::records::BriefV1 { places, ..brief_with_step(work_contract(|_| {})) });
             red(&mut world);

@@ -6,7 +6,6 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -19,8 +18,8 @@ fn list_of(names: &[&str]) -> Bytes {
 }
 
 /// A world whose roster pins the list `first` for the sentinel.
-fn world_with_builds(feature_level: u64, first: &Bytes) -> World {
-    let mut world = World::at_level(feature_level);
+fn world_with_builds(first: &Bytes) -> World {
+    let mut world = World::new();
     let governance = world.governance_mut();
     governance.roster.sentinel.builds_digest = Digest::of(&first.0);
     world
@@ -52,7 +51,7 @@ fn adding_pins(world: &World, builds: Vec<AddedPinV1>, policies: Vec<AddedPinV1>
 #[test]
 fn an_act_that_only_adds_builds_freezes_nothing() {
     let lists = [&["a"][..], &["a", "b"], &["a", "b", "c"]].map(list_of);
-    let mut world = world_with_builds(LATEST_LEVEL, &lists[0]);
+    let mut world = world_with_builds(&lists[0]);
     let before = world.governance();
     for (number, pair) in (1..).zip(lists.windows(2)) {
         let command = sealed_root_act(&world, &adding(&world, &pair[0], &pair[1]), ROOT);
@@ -75,7 +74,7 @@ fn an_act_that_only_adds_builds_freezes_nothing() {
 #[test]
 fn a_change_that_was_prepared_before_builds_were_added_commits() {
     let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
-    let mut world = world_with_builds(LATEST_LEVEL, &first);
+    let mut world = world_with_builds(&first);
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let prepared = world.prepare(landing);
     let act = sealed_root_act(&world, &adding(&world, &first, &second), ROOT);
@@ -86,7 +85,7 @@ fn a_change_that_was_prepared_before_builds_were_added_commits() {
 #[test]
 pub(super) fn an_act_that_adds_builds_drops_none() {
     let first = list_of(&["a", "b"]);
-    let mut world = world_with_builds(LATEST_LEVEL, &first);
+    let mut world = world_with_builds(&first);
     let not_a_list = Bytes(b"any build".to_vec());
     for later in [list_of(&["a", "c", "d"]), first.clone(), not_a_list] {
         let act = sealed_root_act(&world, &adding(&world, &first, &later), ROOT);
@@ -97,7 +96,7 @@ pub(super) fn an_act_that_adds_builds_drops_none() {
 #[test]
 fn an_act_that_adds_builds_changes_nothing_else() {
     let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
-    let mut world = world_with_builds(LATEST_LEVEL, &first);
+    let mut world = world_with_builds(&first);
     type Change = fn(&mut RootActV1);
     let changes: [(&str, Change); 9] = [
         ("an earlier list that is not pinned", |a| {
@@ -134,22 +133,6 @@ fn an_act_that_adds_builds_changes_nothing_else() {
     assert_eq!(world.refused(command), Refusal::KernelFloor);
 }
 
-/// Earlier builds cannot read the lists, neither in the act nor in a roster.
-#[test]
-fn refuses_added_builds_below_their_feature_level() {
-    let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
-    let mut world = world_with_builds(APPROVAL_LEVEL - 1, &first);
-    let act = adding(&world, &first, &second);
-    let mut in_roster = act.clone();
-    in_roster.added_builds.clear();
-    for act in [act, in_roster] {
-        let command = sealed_root_act(&world, &act, ROOT);
-        let outcome = world.apply(command);
-        assert_eq!(outcome.reply, Err(Refusal::FeatureLevel));
-        assert_eq!(outcome.events, []);
-    }
-}
-
 /// A policy of the sentinel that allows these repositories.
 fn policy_of(allowed: &[&str]) -> Bytes {
     let entries: String = allowed.iter().map(|it| format!("    \"{it}:r/\",\n")).collect();
@@ -157,8 +140,8 @@ fn policy_of(allowed: &[&str]) -> Bytes {
 }
 
 /// A world whose roster pins the policy `first` for the sentinel.
-fn world_with_policy(feature_level: u64, first: &Bytes) -> World {
-    let mut world = World::at_level(feature_level);
+fn world_with_policy(first: &Bytes) -> World {
+    let mut world = World::new();
     let governance = world.governance_mut();
     governance.roster.sentinel.policy_digest = Digest::of(&first.0);
     world
@@ -167,7 +150,7 @@ fn world_with_policy(feature_level: u64, first: &Bytes) -> World {
 #[test]
 fn an_act_that_only_adds_repositories_freezes_nothing() {
     let policies = [&["a", "b"][..], &["a", "b", "c"], &["a", "b", "c", "d"]].map(policy_of);
-    let mut world = world_with_policy(LATEST_LEVEL, &policies[0]);
+    let mut world = world_with_policy(&policies[0]);
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let prepared = world.prepare(landing);
     let before = world.governance();
@@ -189,7 +172,7 @@ fn an_act_that_only_adds_repositories_freezes_nothing() {
 #[test]
 pub(super) fn an_act_that_adds_repositories_keeps_every_rule() {
     let first = policy_of(&["a", "b"]);
-    let mut world = world_with_policy(LATEST_LEVEL, &first);
+    let mut world = world_with_policy(&first);
     let mut other_rule = policy_of(&["a", "b", "c"]);
     other_rule.0.extend(b"evidence_min = 0\n");
     let no_policy = Bytes(b"any policy".to_vec());
@@ -201,9 +184,9 @@ pub(super) fn an_act_that_adds_repositories_keeps_every_rule() {
 }
 
 #[test]
-fn refuses_added_policies_that_are_not_pinned_or_below_their_feature_level() {
+fn refuses_added_policies_that_are_not_pinned() {
     let (first, second) = (policy_of(&["a", "b"]), policy_of(&["a", "b", "c"]));
-    let mut world = world_with_policy(LATEST_LEVEL, &first);
+    let mut world = world_with_policy(&first);
     let act = adding_pins(&world, Vec::new(), longer(&first, &second));
     let mut of_actuator = act.clone();
     of_actuator.added_policies[0].party = id("actuator");
@@ -214,15 +197,5 @@ fn refuses_added_policies_that_are_not_pinned_or_below_their_feature_level() {
     for act in [of_actuator, other_earlier, other_digest] {
         let command = sealed_root_act(&world, &act, ROOT);
         assert_eq!(world.refused(command), Refusal::KernelFloor);
-    }
-    let mut world = world_with_policy(APPROVAL_LEVEL - 1, &first);
-    let act = adding_pins(&world, Vec::new(), longer(&first, &second));
-    let mut in_roster = act.clone();
-    in_roster.added_policies.clear();
-    for act in [act, in_roster] {
-        let command = sealed_root_act(&world, &act, ROOT);
-        let outcome = world.apply(command);
-        assert_eq!(outcome.reply, Err(Refusal::FeatureLevel));
-        assert_eq!(outcome.events, []);
     }
 }

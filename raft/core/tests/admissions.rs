@@ -5,7 +5,7 @@ use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS, LATEST_LEVEL, MISSION_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -192,9 +192,6 @@ fn web_with_rules(world: &World, change: fn(&mut ConstitutionV1)) -> ActionPaylo
 
 #[test]
 fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
-    let mut earlier = World::with_runner_at(SCOPE_LEVEL - 1);
-    assert_eq!(earlier.refused_change(web_with_rules(&earlier, |_| ())), Refusal::FeatureLevel);
-
     let mut world = World::with_runner();
     let change = web_with_rules(&world, |_| ());
     let shown = terms_of(&change);
@@ -311,13 +308,10 @@ fn a_stop_of_everything_halts_a_joining() {
 
 #[test]
 fn an_activation_ends_the_waiting_intents_at_once() {
-    for (level, ends) in [(LATEST_LEVEL, true), (ADMISSION_LEVEL, true), (MISSION_LEVEL, false)] {
-        let mut world = World::at_level(level);
-        let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
-        world.make_change(revoke(&world, "other"));
-        let is_voided = world.events.iter().any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting));
-        assert_eq!(is_voided, ends, "level {level}");
-    }
+    let mut world = World::new();
+    let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
+    world.make_change(revoke(&world, "other"));
+    assert!(world.events.iter().any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting)));
 }
 
 #[test]
@@ -389,19 +383,4 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
     let asked = ask(&mut world, "refs/heads/other");
     let intent = world.freeze(asked);
     assert_eq!(refused_decision(&mut world, intent), Refusal::Frozen, "asking is no way around a RED");
-}
-
-#[test]
-fn level_8_has_none_of_this() {
-    let mut world = World::at_level(MISSION_LEVEL);
-    let renew = grant_change(GrantPayload::Renew(renewal(&world, 5, None)));
-    let mut commands = vec![ask(&mut world, MAIN), RawCommand::AdvanceRoster(Box::new(world.governance().roster))];
-    for change in [admit(&world, |_| ()), renew, restoration(&world, Tier::A3)] {
-        commands.push(world.freeze_command(GOVERNOR, "governor", &world.change(change)));
-    }
-    for command in commands {
-        let leaves = world.leaves.len();
-        assert_eq!(world.refused(command), Refusal::FeatureLevel);
-        assert_eq!(world.leaves.len(), leaves);
-    }
 }

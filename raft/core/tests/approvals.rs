@@ -4,7 +4,6 @@
 use redlatch_journal::development::{WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -78,32 +77,6 @@ fn m1_i12_refuses_an_approver_who_was_excluded_after_the_challenge() {
     assert_eq!(world.refused(command.clone()), Refusal::ApproverExcluded);
     world.state = before;
     world.ok(command);
-}
-
-#[test]
-fn below_level_7_refuses_approvals_that_are_unsorted_or_repeated() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let digest = world.freeze_revocation("other");
-    let (mut alice, mut bob) = (alice(), bob());
-    let [one, other] = [&alice, &bob].map(|person| world.challenge(digest, person));
-    let mut approvals = vec![world.approve(one, &mut alice), world.approve(other, &mut bob)];
-    approvals.sort_by_key(|approval| std::cmp::Reverse(approval.challenge_id));
-    let green = world.green_record(digest);
-    let command_with = |world: &World, approvals| {
-        RawCommand::AuthorizeHuman(Box::new(redlatch_types::command::HumanAuthorization {
-            intent_digest: digest,
-            green: Envelope::seal(world.scope(), &key(SENTINEL), &green),
-            approvals,
-            confirmations: Vec::new(),
-        }))
-    };
-    let unsorted = command_with(&world, approvals.clone());
-    assert_eq!(world.refused(unsorted), Refusal::NotCanonical);
-    let twice = command_with(&world, vec![approvals[0].clone(), approvals[0].clone()]);
-    assert_eq!(world.refused(twice), Refusal::NotCanonical);
-    approvals.reverse();
-    let right = command_with(&world, approvals);
-    world.ok(right);
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -223,16 +222,6 @@ pub(crate) fn only_persons_change_blocks_and_each_must_be_valid() {
     assert_eq!(world.refused_change(ratify(|_| {})), Refusal::StaleScope);
     let proposal = landing(&mut world, (7, 1), INSIDE, &[unit_check()]);
     freeze(&mut world, &proposal).unwrap();
-}
-
-#[test]
-fn below_their_level_blocks_leave_no_leaf() {
-    let mut world = World::with_runner_at(MISSION_LEVEL);
-    for change in [ratify(|_| {}), archive(), world.amendment(|it| it.blocks = vec![block()])] {
-        let command = world.freeze_command(AGENT, "agent", &world.change(change));
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
 }
 
 #[test]

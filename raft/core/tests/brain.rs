@@ -1,7 +1,6 @@
 //! The brain's served paths, and the brain as a subject.
 
 use redlatch_journal::summary::terms_of;
-use redlatch_types::command::RawCommand;
 use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -81,20 +80,5 @@ fn a_brain_cannot_propose_what_an_agent_with_its_scopes_can() {
         let proposal = world.change(serving(&world, vec![served("repo", &["**"])]));
         let command = world.freeze_command(BRAIN, "brain", &proposal);
         assert_eq!(world.apply(command).reply.err(), refusal);
-    }
-}
-
-#[test]
-fn below_their_level_served_paths_and_brains_leave_no_leaf() {
-    let mut world = World::at_level(BRAIN_LEVEL - 1);
-    let changes = [serving(&world, vec![served("repo", &["src"])]), enrolment(ActorKind::Brain)];
-    let mut commands = Vec::from(changes.map(|it| world.freeze_command(GOVERNOR, "governor", &world.change(it))));
-    let payload = world.change(world.amendment(|_| {})).to_canonical();
-    let as_brain = CausalEnvelopeV1 { actor_kind: ActorKind::Brain, ..world.envelope_record("governor", &payload) };
-    let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &as_brain);
-    commands.push(RawCommand::FreezeIntent(envelope, Bytes(payload)));
-    for command in commands {
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }

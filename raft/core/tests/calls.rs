@@ -2,8 +2,6 @@
 
 pub(super) mod repeats;
 
-use redlatch_types::command::RawCommand;
-use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -76,28 +74,5 @@ fn refuses_a_call_with_another_head_or_a_name_that_could_mislead() {
     other_head.call.action = id("destroy");
     for payload in changed.into_iter().chain([other_head, call(MAIN)]) {
         assert_eq!(judge(&mut world, payload, None), Err(Refusal::UnlandableCandidate));
-    }
-}
-
-#[test]
-fn below_their_level_calls_leave_no_leaf() {
-    let mut world = World::at_level(MISSION_LEVEL);
-    let reserving = world.change(world.amendment(|it| it.reserved_resources = vec![scope("calls/")]));
-    let mut commands = Vec::from(
-        [proposal(&world, call("calls/a"), None), reserving].map(|it| world.freeze_command(AGENT, "agent", &it)),
-    );
-    let outcome = EffectOutcomeV1 {
-        transaction_id: TransactionId(Digest::ZERO),
-        marker: MarkerNumber(1),
-        claim_digest: Digest::ZERO,
-        outcome: OutcomeKind::Done,
-        observed_head: Bytes::default(),
-        detail: Text::default(),
-        result_optional: Some(CallResultV1 { exit_code_optional: None, output_digest: Digest::ZERO }),
-    };
-    commands.push(RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), &outcome)));
-    for command in commands {
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
     }
 }

@@ -170,25 +170,6 @@ fn a_red_stops_requests_and_the_reports_of_its_runner() {
 }
 
 #[test]
-fn below_level_10_a_stopped_runner_reports_a_result_that_never_counts() {
-    let mut world = World::with_check_at(SCOPE_LEVEL - 1);
-    let mut proposal = landing(&world, 1);
-    requested(&mut world, 1).expect("accepted");
-    let mut outbox = Outbox::new();
-    let latch = world.latch(outbox.red(&world, &RedScope::Subject(id("runner"))));
-    let receipt = world.check_receipt(&proposal, RUNNER, |_| {});
-    proposal.evidence = vec![receipt.evidence_digest()];
-    world.ok(RawCommand::ReportCheck(receipt));
-    assert_eq!(frozen(&mut world, &proposal), Err(Refusal::CheckMissing));
-    world.stop(latch);
-    world.make_change(reset(&[1]));
-    assert!(world.state.authority.checks.is_empty());
-
-    world.latch(outbox.red(&world, &RedScope::Repository(id("repo"))));
-    assert_eq!(requested(&mut world, 2), Err(Refusal::RedLatched));
-}
-
-#[test]
 fn a_red_on_a_runner_stops_a_prepared_landing() {
     let mut world = World::with_check();
     let proposal = world.checked(landing(&world, 1), |_| {});
@@ -219,19 +200,4 @@ fn only_persons_change_the_checks_and_each_must_be_valid() {
         ..world.change(world.amendment(|it| it.checks.clear()))
     };
     assert_eq!(frozen(&mut world, &removal), Err(Refusal::WrongVariant));
-}
-
-#[test]
-fn below_their_level_checks_leave_no_leaf() {
-    let mut world = World::with_runner_at(MISSION_LEVEL);
-    let amendment = world.change(world.amendment(|it| it.checks = vec![unit_check()]));
-    let waiver = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 1) };
-    for command in [
-        world.freeze_command(AGENT, "agent", &amendment),
-        world.freeze_command(AGENT, "agent", &waiver),
-        world.request_check(&waiver),
-    ] {
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
 }

@@ -86,6 +86,24 @@ fn every_released_level_writes_its_frozen_histories() {
     assert!(listed == include_str!("frozen/histories.txt"), "only a release may add lines. They are now:\n{listed}");
 }
 
+/// A restarting node decides the commands in its Raft log again, also the refused ones. Each saved log tries, below level
+/// 11, what a later level has changed. Release 1.1.0 has written the expected size, root, state digest and refusals.
+#[test]
+fn saved_logs_of_old_levels_give_their_leaves_state_and_refusals() {
+    let logs = Vec::<Vec<Vec<Bytes>>>::from_canonical(include_bytes!("frozen/logs.bin")).unwrap();
+    let lines = Vec::from_iter(include_str!("frozen/logs.txt").lines());
+    assert_eq!(logs.len(), lines.len());
+    for (entries, line) in logs.into_iter().zip(lines) {
+        let mut world = World::before_genesis();
+        world.sends_pulses = false;
+        let outcomes = entries.into_iter().flat_map(|it| world.apply_bytes(it.into_iter().map(|it| it.0).collect()));
+        let refusals = String::from_iter(outcomes.filter_map(|it| it.reply.err()).flat_map(|it| [" ", it.code()]));
+        let (name, expected) = line.split_once(' ').unwrap();
+        let kept = world.state.kept();
+        assert_eq!(format!("{} {} {}{refusals}", kept.size, kept.root, world.state.digest()), expected, "{name}");
+    }
+}
+
 /// A changed byte is refused or gives another value. So no value has two encodings.
 #[test]
 fn a_changed_byte_never_encodes_the_same_leaf() {

@@ -101,18 +101,6 @@ fn a_rotation_may_narrow_a_subject_that_is_not_needed_to_govern() {
     assert_eq!(world.refused_change(narrow_bob(&world, 97)), Refusal::KernelFloor, "Bob is needed");
 }
 
-#[test]
-fn below_level_11_a_narrowed_person_still_counts_as_an_approver() {
-    let mut world = World::at_level(limits::TEAM_LEVEL - 1);
-    world.make_change(narrow_bob(&world, 97));
-    // From now on both persons must approve, so Bob cannot be revoked. He already proposes nothing.
-    let two_approvals = world.amendment(|c| c.human_approvals_required = 2);
-    world.make_change(two_approvals);
-    let another_key = narrow_bob(&world, 98);
-    world.freeze_change(another_key);
-    assert_eq!(world.refused_change(revocation("bob")), Refusal::KernelFloor);
-}
-
 /// This holds even if the constitution requires no approvals.
 #[test]
 fn refuses_to_revoke_the_last_approver() {
@@ -164,18 +152,6 @@ fn counts_no_client_of_a_person_as_an_approver() {
     let key = KeyPayload::Enrol(human_key("laptop", 72));
     let key = ActionPayload::KeyChange(Box::new(key));
     assert_eq!(world.refused_change(key), Refusal::KernelFloor);
-}
-
-#[test]
-fn refuses_a_feature_level_at_which_too_few_persons_could_decide() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    enrol_client_with_key(&mut world);
-    world.make_change(revocation("bob"));
-    let two_approvals = world.amendment(|c| c.human_approvals_required = 2);
-    world.make_change(two_approvals);
-    let supports = (1..=3).map(|n| feature_support(&world, n, APPROVAL_LEVEL));
-    let raise = RawCommand::RaiseFeatureLevel(supports.collect());
-    assert_eq!(world.refused(raise), Refusal::KernelFloor);
 }
 
 /// Adds persons with approval keys, without the decisions that this would need.

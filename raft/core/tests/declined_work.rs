@@ -3,7 +3,6 @@
 use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::summary;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -56,15 +55,7 @@ fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation>
 
 #[test]
 pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
-    assert_persons_decide_declined_work(World::with_check(), DeclineRelation::Unlisted);
-}
-
-#[test]
-fn at_level_10_work_without_a_list_has_an_unknown_relation() {
-    assert_persons_decide_declined_work(World::with_check_at(SCOPE_LEVEL), DeclineRelation::Unknown);
-}
-
-fn assert_persons_decide_declined_work(mut world: World, without_list: DeclineRelation) {
+    let mut world = World::with_check();
     let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
     // The intent ends before the second person answers.
     world.tick(world.intent(declined).expires_at);
@@ -75,8 +66,8 @@ fn assert_persons_decide_declined_work(mut world: World, without_list: DeclineRe
         (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
         (2, Some(contents(102, &[1, 103])), Some(DeclineRelation::Ancestor)),
         (2, Some(contents(102, &[3, 101])), Some(DeclineRelation::Ancestor)),
-        (2, Some(Box::new(cut)), Some(without_list)),
-        (2, None, Some(without_list)),
+        (2, Some(Box::new(cut)), Some(DeclineRelation::Unlisted)),
+        (2, None, Some(DeclineRelation::Unlisted)),
         (2, Some(contents(102, &[3, 103])), None),
     ] {
         let proposal = landing(&world, commit, contents);
@@ -146,17 +137,6 @@ fn refuses_contents_that_are_too_long_or_no_object_ids() {
         let proposal = landing(&world, 1, Some(contents));
         assert_eq!(world.freeze_as("agent", &proposal), Err(refusal));
     }
-}
-
-#[test]
-fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
-    let mut world = World::with_check_at(SCOPE_LEVEL - 1);
-    decline_on_main(&mut world, &mut bob(), 1, None);
-    let (again, leaves) = (landing(&world, 1, None), world.leaves.len());
-    let listed = landing(&world, 1, Some(contents(101, &[])));
-    assert_eq!(world.freeze_as("agent", &listed), Err(Refusal::FeatureLevel));
-    assert_eq!(world.leaves.len(), leaves);
-    assert_eq!(relation(&mut world, &again), None);
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use redlatch_journal::authority::RecordedAnswer;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -149,14 +148,4 @@ fn declines_keep_out_no_approval() {
     approve(&mut world, intent, &mut alice);
     let command = world.human_authorization(intent, Vec::new());
     world.ok(command);
-}
-
-#[test]
-fn refuses_declines_below_the_feature_level() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let intent = world.freeze_revocation("other");
-    let command = decline(&mut world, intent, &mut alice());
-    let leaves = world.leaves.len();
-    assert_eq!(world.refused(command), Refusal::FeatureLevel);
-    assert_eq!(world.leaves.len(), leaves);
 }

@@ -165,11 +165,6 @@ fn assert_says(world: &World, intent: IntentDigest, part: &str) {
 }
 
 #[track_caller]
-fn assert_leaves_no_leaf(world: &mut World, command: RawCommand) {
-    let outcome = world.apply(command);
-    assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-}
-
 #[test]
 fn an_agent_earns_a3_with_60_cases_and_not_with_59_and_loses_it_after_reverts() {
     let mut world = World::with_rule(|it| *it = EvidenceRuleV1::new(it.runners.clone()));

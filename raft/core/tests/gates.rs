@@ -1,7 +1,5 @@
 //! Reports of gates, tags, the plan `revert`, and the adoption of a head.
 
-use redlatch_types::command::RawCommand;
-use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -130,24 +128,4 @@ fn persons_decide_which_refs_are_protected() {
     assert_eq!(world.refused_change(twice), Refusal::KernelFloor);
     let intent = world.freeze_change(world.amendment(|it| it.protections = vec![protection]));
     assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
-}
-
-#[test]
-fn below_their_level_the_new_records_leave_no_leaf() {
-    let mut world = World::at_level(MISSION_LEVEL);
-    let protected = world.amendment(|it| it.protections = vec![it.protection_of(&id("repo"))]);
-    let request = Some(PullRequestV1 { number: 1, head: Bytes(vec![7; 20]) });
-    let landing = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    let proposals = [
-        world.change(protected),
-        world.change(ActionPayload::AdoptHead(world.moved(MAIN, 7, 8))),
-        ProposalV1 { rollback: RollbackPlan::Revert, ..landing.clone() },
-        ProposalV1 { pull_request_optional: request, ..landing },
-    ];
-    let mut commands: Vec<RawCommand> = proposals.iter().map(|it| world.freeze_command(AGENT, "agent", it)).collect();
-    commands.push(world.gate_report(&of_relay(), GATE));
-    for command in commands {
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
 }

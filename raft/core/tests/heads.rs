@@ -87,17 +87,15 @@ fn land(world: &mut World, old: u8, new: u8) -> IntentDigest {
 }
 
 /// Commit 3 lands on commit 1, and a release of `released` passes. A stop undoes the landing, and persons reset it.
-fn after_rollback(level: u64, released: u8) -> World {
-    let mut world = World::with_measurers_at(level);
+fn after_rollback(released: u8) -> World {
+    let mut world = World::with_measurers();
     let landing = land(&mut world, 1, 3);
     world.open_release(&manifest_of(released));
     world.pass_release();
     let latch = world.latch(Outbox::new().red_with_rollback(&world, &RedScope::Intent(landing), landing));
     world.stop(latch);
     let order = world.state.authority.rollbacks.values().next().unwrap().order.clone();
-    if level >= SCOPE_LEVEL {
-        assert_eq!(draft(&mut world, 2), Err(Refusal::UnlandableCandidate), "the rollback is not done");
-    }
+    assert_eq!(draft(&mut world, 2), Err(Refusal::UnlandableCandidate), "the rollback is not done");
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
     world.make_change(reset(&[1]));
     world
@@ -107,18 +105,16 @@ fn after_rollback(level: u64, released: u8) -> World {
 pub(super) fn a_rollback_voids_the_open_release_and_later_ones_of_its_commit() {
     // The landing may also have brought commit 2.
     for released in [2, 3] {
-        let mut world = after_rollback(LATEST_LEVEL, released);
+        let mut world = after_rollback(released);
         assert_eq!(world.open_candidate().check_passed(), Err(Missing::Undone));
         assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::UnlandableCandidate));
         assert!(redlatch_journal::replay::decide_again(&world.leaves).is_ok());
     }
-    let mut world = after_rollback(LATEST_LEVEL, 1);
+    let mut world = after_rollback(1);
     world.promote_release(ReleaseChannel::Canary);
     assert_eq!(draft(&mut world, 3), Err(Refusal::UnlandableCandidate));
     land(&mut world, 1, 3);
     assert_eq!(draft(&mut world, 3), Ok(()));
-
-    after_rollback(SCOPE_LEVEL - 1, 3).promote_release(ReleaseChannel::Canary);
 }
 
 #[test]

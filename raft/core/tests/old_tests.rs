@@ -2,7 +2,7 @@
 
 use redlatch_journal::summary::summary;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL, SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -38,17 +38,13 @@ pub(crate) fn persons_decide_a_landing_that_weakens_old_tests() {
 }
 
 #[test]
-fn refuses_a_statement_about_tests_below_its_level_or_without_test_paths() {
-    for (level, refusal) in [(SCOPE_LEVEL - 1, Refusal::FeatureLevel), (LATEST_LEVEL, Refusal::StaleScope)] {
-        let mut world = World::with_runner_at(level);
-        world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
-        let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
-        let request = world.request_check(&proposal);
-        world.ok(request);
-        let (receipt, leaves) = (world.check_receipt(&proposal, RUNNER, signing(None, None)), world.leaves.len());
-        assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply.err(), Some(refusal));
-        assert!(level >= SCOPE_LEVEL || world.leaves.len() == leaves, "earlier builds write no leaf");
-    }
+fn refuses_a_statement_about_tests_without_test_paths() {
+    let mut world = World::with_check();
+    let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
+    let request = world.request_check(&proposal);
+    world.ok(request);
+    let receipt = world.check_receipt(&proposal, RUNNER, signing(None, None));
+    assert_eq!(world.refused(RawCommand::ReportCheck(receipt)), Refusal::StaleScope);
 }
 
 /// A world at this level in which the check of a landing is requested.

@@ -5,9 +5,8 @@
 use redlatch_journal::development::{WEBAUTHN_RP_ID, genesis_at};
 use redlatch_journal::explain_answer;
 use redlatch_journal::webauthn::{AssertionRefused, CredentialKey};
-use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -72,63 +71,32 @@ fn ignores_reserved_flags_and_extensions() {
 }
 
 #[test]
-fn refuses_reserved_flags_and_extensions_below_level_7() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let mut alice = alice();
-    let (intent, approval) = new_approval(&mut world, &mut alice);
-    for edit in IGNORED {
-        let altered = signed_again(&approval, &alice, edit);
-        let command = world.human_authorization(intent, vec![altered]);
-        let leaves = world.leaves.len();
-        assert_eq!(world.refused(command), Refusal::BadAssertion);
-        assert_eq!(world.leaves.len(), leaves);
-    }
-    let command = world.human_authorization(intent, vec![approval.clone()]);
-    let RawCommand::AuthorizeHuman(mut repeat) = command.clone() else {
-        panic!("{command:?}");
-    };
-    world.ok(command);
-    // Earlier builds refuse the approval before they recognise the repeat.
-    repeat.approvals = vec![signed_again(&approval, &alice, IGNORED[0])];
-    let refusal = world.refused(RawCommand::AuthorizeHuman(repeat));
-    assert_eq!(refusal, Refusal::BadAssertion);
-}
+fn enrols_rs256_keys() {
+    let mut world = World::new();
+    world.make_change(enrol(rs256_key()));
+    assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
 
-#[test]
-fn enrols_rs256_keys_from_level_7_on() {
-    let mut below = World::at_level(APPROVAL_LEVEL - 1);
-    let refusal = below.refused_change(enrol(rs256_key()));
-    assert_eq!(refusal, Refusal::KernelFloor);
-    for level in [APPROVAL_LEVEL, LATEST_LEVEL] {
-        let mut world = World::at_level(level);
-        world.make_change(enrol(rs256_key()));
-        assert!(world.governance().human_keys.contains_key(&rs256_key().id()));
-
-        let mut parties = parties();
-        parties.human_keys.push(rs256_key());
-        World::before_genesis().ok(seal_genesis(&genesis_at(parties, level)));
-    }
+    let mut parties = parties();
+    parties.human_keys.push(rs256_key());
+    World::before_genesis().ok(seal_genesis(&genesis_at(parties, LATEST_LEVEL)));
 }
 
 #[test]
 pub(super) fn judges_the_class_of_a_new_key_by_its_backup_flag() {
     use AttestationClass::{Hardware, Platform, Software};
-    for level in [APPROVAL_LEVEL - 1, APPROVAL_LEVEL, LATEST_LEVEL] {
-        let mut world = World::at_level(level);
-        for (class, backup_eligible, fits) in [
-            (Hardware, false, true),
-            (Hardware, true, false),
-            (Platform, false, false),
-            (Platform, true, true),
-            (Software, false, true),
-        ] {
-            let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
-            let proposal = world.change(enrol(key));
-            let command = world.freeze_command(GOVERNOR, "governor", &proposal);
-            let refusal = world.apply(command).reply.err();
-            let expected = (!fits && level >= APPROVAL_LEVEL).then_some(Refusal::KernelFloor);
-            assert_eq!(refusal, expected, "{class} at level {level}");
-        }
+    let mut world = World::new();
+    for (class, backup_eligible, fits) in [
+        (Hardware, false, true),
+        (Hardware, true, false),
+        (Platform, false, false),
+        (Platform, true, true),
+        (Software, false, true),
+    ] {
+        let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
+        let proposal = world.change(enrol(key));
+        let command = world.freeze_command(GOVERNOR, "governor", &proposal);
+        let refusal = world.apply(command).reply.err();
+        assert_eq!(refusal, (!fits).then_some(Refusal::KernelFloor), "{class}");
     }
 }
 

@@ -50,45 +50,6 @@ fn a_replay_refuses_an_end_that_is_not_due_and_a_snapshot_keeps_the_queue() {
 }
 
 #[test]
-fn below_its_level_the_queue_leaves_no_leaf() {
-    let mut world = World::with_runner_at(QUEUE_LEVEL - 1);
-    assert_eq!(world.governance().constitution.change_approvals, []);
-    assert_eq!(World::at_level(QUEUE_LEVEL).governance().constitution.change_approvals, [id::<Name>("repo")]);
-    let amendment = world.change(world.amendment(|it| it.change_approvals = vec![id("repo")]));
-    let intent = world.freeze_revocation("other");
-    for command in [
-        world.queue_command("agent", &QueueActV1::Request(Box::new(world.landing_request(2)))),
-        world.freeze_command(GOVERNOR, "governor", &amendment),
-        world.confirmed(intent, intent, &CONFIRMERS),
-    ] {
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
-}
-
-#[test]
-fn below_level_11_its_acts_leave_no_leaf_and_lines_are_refused() {
-    let mut world = World::with_queue_at(TEAM_LEVEL - 1);
-    let request = world.ask("agent", 2);
-    let contents = contents_of(BASE + 2, 2, 0);
-    for (subject, act) in [
-        ("gate", QueueActV1::List(request, None, contents.clone())),
-        ("alice", QueueActV1::Front(request)),
-        ("gate", QueueActV1::TooLarge(request, IntentDigest(request), Text::default())),
-    ] {
-        let command = world.queue_command(subject, &act);
-        let outcome = world.apply(command);
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
-    let with_lines = |it: &mut BuildV1| it.result = BuildResult::Commit(object(BASE + 2), contents, Digest::ZERO);
-    assert_eq!(world.build(request, with_lines), Err(Refusal::UnlandableCandidate));
-    assert_eq!(world.end_request("alice", request, RequestEnd::Withdrawn), Err(Refusal::Unauthorized));
-    world.end_request("alice", request, RequestEnd::Removed).unwrap();
-    let again = world.ask("agent", 2);
-    assert!(!world.carry_to(again, "landed").contains("persons"));
-}
-
-#[test]
 fn a_request_stays_open_while_the_level_rises() {
     let phases = ["build", "checks", "persons", "authorize", "claim", "outcome"];
     for (level, phase) in [TEAM_LEVEL - 1, TEAM_LEVEL].into_iter().flat_map(|level| phases.map(|it| (level, it))) {

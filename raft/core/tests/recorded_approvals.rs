@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use redlatch_journal::authority::RecordedAnswer;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Basis, Event};
-use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -175,18 +174,6 @@ fn a_person_has_one_open_challenge_for_an_intent() {
     }
     assert_ne!(world.challenge(intent, &bob()), first);
     assert_eq!(world.state.authority.challenges.len(), 2);
-}
-
-#[test]
-fn refuses_to_record_an_approval_below_the_feature_level() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let intent = world.freeze_revocation("other");
-    let approval = approval(&mut world, intent, &mut alice());
-    let leaves = world.leaves.len();
-    assert_eq!(world.refused(record(&approval)), Refusal::FeatureLevel);
-    assert_eq!(world.leaves.len(), leaves);
-    let command = world.human_authorization(intent, vec![approval]);
-    world.ok(command);
 }
 
 /// Below the feature level the state has the bytes that earlier builds write.

@@ -3,7 +3,7 @@
 use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::check_approval;
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
-use redlatch_types::limits::{APPROVAL_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -116,23 +116,6 @@ fn a_production_organism_can_list_the_address_of_the_console() {
     World::before_genesis().ok(with_origin(BROWSER_ORIGIN));
 }
 
-/// Earlier builds cannot read these commands, so they write no audit line for them.
-#[test]
-fn writes_no_leaf_for_a_relying_party_below_its_feature_level() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let party = relying_party("ops.test", &["https://ops.test"]);
-    let changes = [
-        world.amendment(|c| c.relying_parties.push(party)),
-        key_change(KeyPayload::Enrol(browser_key())),
-        key_change(KeyPayload::Rotate(human_key("bob", DEPUTY).id(), browser_key())),
-    ];
-    let leaves = world.leaves.len();
-    for change in changes {
-        assert_eq!(world.refused_change(change), Refusal::FeatureLevel);
-    }
-    assert_eq!(world.leaves.len(), leaves);
-}
-
 #[test]
 fn a_development_genesis_lists_the_browser_as_a_relying_party() {
     let record = development_genesis();
@@ -145,8 +128,8 @@ const SERVED_SITE: &str = "ci.test";
 const SERVED_ORIGIN: &str = "https://ci.test";
 
 /// A world in which Bob also has a passkey of a served console.
-fn world_with_phone(level: u64) -> World {
-    let mut world = World::at_level(level);
+fn world_with_phone() -> World {
+    let mut world = World::new();
     let change = world.amendment(|c| c.relying_parties.push(relying_party(SERVED_SITE, &[SERVED_ORIGIN])));
     world.make_change(change);
     let key = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..browser_key() };
@@ -163,20 +146,18 @@ fn approve_on_phone(world: &mut World, digest: IntentDigest) -> Result<(), Refus
 
 #[test]
 fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
-    for (level, expected) in [(TEAM_LEVEL - 1, Ok(())), (LATEST_LEVEL, Err(Refusal::ApproverExcluded))] {
-        let mut world = world_with_phone(level);
-        let proposal = ProposalV1 {
-            applicable_grant_id: None,
-            asks_persons_optional: Some(true),
-            ..world.proposal("agent", MAIN, NO_COMMIT, 1)
-        };
-        world.make_change(revoke(&world, "agent"));
-        let command = world.freeze_command(AGENT, "agent", &proposal);
-        let landing = world.freeze(command);
-        assert_eq!(approve_on_phone(&mut world, landing), Ok(()));
-        let change = world.freeze_revocation("other");
-        assert_eq!(approve_on_phone(&mut world, change), expected);
-    }
+    let mut world = world_with_phone();
+    let proposal = ProposalV1 {
+        applicable_grant_id: None,
+        asks_persons_optional: Some(true),
+        ..world.proposal("agent", MAIN, NO_COMMIT, 1)
+    };
+    world.make_change(revoke(&world, "agent"));
+    let command = world.freeze_command(AGENT, "agent", &proposal);
+    let landing = world.freeze(command);
+    assert_eq!(approve_on_phone(&mut world, landing), Ok(()));
+    let change = world.freeze_revocation("other");
+    assert_eq!(approve_on_phone(&mut world, change), Err(Refusal::ApproverExcluded));
 }
 
 #[test]
@@ -192,7 +173,7 @@ fn a_served_passkey_decides_only_landings_and_calls_by_default() {
 #[test]
 fn a_served_passkey_resets_only_if_the_root_allows_it() {
     for (is_allowed, expected) in [(false, Err(Refusal::ApproverExcluded)), (true, Ok(()))] {
-        let mut world = world_with_phone(LATEST_LEVEL);
+        let mut world = world_with_phone();
         let mut act = next_root_act(&world);
         act.kernel.set_allowance(Allowance::ServedPasskeys, is_allowed);
         world.ok(sealed_root_act(&world, &act, ROOT));
@@ -203,7 +184,7 @@ fn a_served_passkey_resets_only_if_the_root_allows_it() {
 
 #[test]
 fn refuses_to_leave_only_served_passkeys_that_cannot_govern() {
-    let mut world = world_with_phone(LATEST_LEVEL);
+    let mut world = world_with_phone();
     let change = world.amendment(|c| c.webauthn_origins.clear());
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }

@@ -7,7 +7,7 @@ use redlatch_journal::summary::root_act as root_act_text;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{InForceV1, NotApplied, VouchedLeaves};
-use redlatch_types::limits::{DAY_MS, REPLACEMENT_LEVEL};
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -92,14 +92,6 @@ pub(super) fn refuses_a_missing_or_false_statement() {
     ] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor, "{case}");
     }
-}
-
-#[test]
-fn a_lower_level_ignores_the_statement() {
-    let mut world = World::at_level(REPLACEMENT_LEVEL - 1);
-    let act = restated(replacing_act(&world, replace_server), |it| it.parties.truncate(2));
-    world.ok(sealed_root_act(&world, &act, ROOT));
-    assert!(!world.governance().awaits_key);
 }
 
 #[test]

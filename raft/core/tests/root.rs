@@ -7,7 +7,7 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, GroundCause};
-use redlatch_types::limits::{APPROVAL_LEVEL, CHECK_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{CHECK_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -360,17 +360,6 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
     with_carol.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Human, ..new_subject("carol", 65) });
     let act = act_for(&world, with_carol);
     world.ok(act);
-}
-
-/// Earlier builds cannot read such an act, and write no audit line for it.
-#[test]
-fn refuses_to_replace_persons_below_the_feature_level_of_the_field() {
-    let mut world = World::at_level(APPROVAL_LEVEL - 1);
-    let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
-    let act = act_for(&world, persons);
-    let outcome = world.apply(act);
-    assert_eq!(outcome.reply, Err(Refusal::FeatureLevel));
-    assert_eq!(outcome.events, []);
 }
 
 #[test]

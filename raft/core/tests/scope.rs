@@ -5,7 +5,7 @@ use redlatch_journal::authority::{EffectStage, Transaction, TransactionStage};
 use redlatch_journal::mission::NextAct;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -359,15 +359,4 @@ fn a_stop_voids_a_sealed_answer_in_an_open_panel() {
     stop(&mut world, &mut Outbox::new(), "subject:other");
     let panel = world.mission(WORK).current_progress().unwrap().panel.as_ref();
     assert!(panel.expect("a new panel must be open").seals.is_empty());
-}
-
-#[test]
-fn below_level_10_the_journal_accepts_what_a_node_already_keeps_back() {
-    let mut world = World::with_runner_at(SCOPE_LEVEL - 1);
-    let mission = world.start_mission(brief());
-    world.land_for(mission, NO_COMMIT, 1);
-    stop(&mut world, &mut Outbox::new(), "repository:repo");
-    assert_eq!(world.state.authority.mission_stopped_by(mission), Some(Refusal::Frozen));
-    prove_tests(&mut world, mission);
-    assert_eq!(world.mission(mission).current_step(), Some(2));
 }

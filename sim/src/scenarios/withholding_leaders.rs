@@ -160,6 +160,8 @@ fn without_reds() -> Plan {
 pub(super) async fn make_hostile_node_lead(world: &mut World) -> Result<(), Failure> {
     let mut leader = first_leader(world).await?;
     while leader != HOSTILE {
+        // Let the leader replicate its first entry. Otherwise the hostile node can stay behind, and never win.
+        world.run(Duration::from_millis(200)).await?;
         world.apply_fault(Fault::Kill(leader));
         let next = another_leader(world, leader).await?;
         world.start(leader);

@@ -12,7 +12,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Verified;
-use redlatch_types::records::ScopeState;
+use redlatch_types::records::{RollbackPlan, ScopeState};
 use redlatch_types::{Canonical, Digest, EventId, GrantId, IntentDigest};
 
 use super::roster::ClusterClient;
@@ -105,6 +105,9 @@ impl Workload {
         self.expect_block_versions(&mut proposal);
         if let Some(grant) = self.grant(agent) {
             proposal.applicable_grant_id = grant;
+        }
+        if self.stage.refs.are_on_a_forge() {
+            proposal.rollback = RollbackPlan::Revert;
         }
         let command = organism.propose(agent, now, key, &proposal);
         // Sometimes the client also waits for a receipt.

@@ -33,20 +33,6 @@ fn persons_list_builds_and_the_quorum_keeps_its_key() {
 }
 
 #[test]
-fn below_their_level_builds_leave_no_leaf() {
-    for (level, builds) in [(EVIDENCE_LEVEL, of_nodes(&[1])), (SERVICE_BUILDS_LEVEL, of_services(&[1]))] {
-        let mut world = World::at_level(level - 1);
-        let change = ActionPayload::RosterChange(Box::new(RosterPayload::Builds(builds.clone())));
-        for command in [
-            world.freeze_command(GOVERNOR, "governor", &world.change(change)),
-            sealed_root_act(&world, &root_act(&world, |it| it.roster.builds = builds.clone()), ROOT),
-        ] {
-            assert_leaves_no_leaf(&mut world, command);
-        }
-    }
-}
-
-#[test]
 fn a_genesis_lists_builds_in_ascending_order() {
     for (builds, is_accepted) in [(of_nodes(&[1, 2]), true), (of_nodes(&[2, 1]), false), (of_services(&[2, 1]), false)]
     {

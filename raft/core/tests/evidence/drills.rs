@@ -5,8 +5,8 @@ use redlatch_journal::evidence::DRILL_BRANCH;
 use super::*;
 
 /// Persons decide everything. The agent is measured, and a rollback is all that a higher mode lacks.
-fn gated(level: u64) -> World {
-    let mut world = World::with_rule_at(level, |_| {});
+fn gated() -> World {
+    let mut world = World::with_rule(|_| {});
     world.make_change(mode_at(Mode::HumanGated, 0));
     for commit in 1..=3 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
@@ -57,7 +57,7 @@ fn has_refused_work(world: &World) -> bool {
 
 #[test]
 fn m1_n29_a_higher_mode_needs_a_rollback_that_is_done_and_reset() {
-    let mut world = gated(LATEST_LEVEL);
+    let mut world = gated();
     let mut outbox = Outbox::new();
     assert_eq!(missing(&mut world, to_policy), Missing::Rollback);
     assert!(Missing::Rollback.to_string().contains("redlatch red drill"));
@@ -82,7 +82,7 @@ fn m1_n29_a_higher_mode_needs_a_rollback_that_is_done_and_reset() {
 
 #[test]
 fn a_drill_changes_no_record_measurement_or_grant_and_refuses_no_work() {
-    let mut world = gated(LATEST_LEVEL);
+    let mut world = gated();
     world.measure("reviewer");
     let facts = |world: &World| {
         let standings = world.ledger().cases.standings(&world.state.authority);
@@ -100,7 +100,7 @@ fn a_drill_changes_no_record_measurement_or_grant_and_refuses_no_work() {
 
 #[test]
 fn an_agent_goes_on_landing_during_the_stop_of_a_drill() {
-    let mut world = gated(LATEST_LEVEL);
+    let mut world = gated();
     let drill = land_on(&mut world, "governor", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut Outbox::new(), drill, OutcomeKind::Done);
     land_on(&mut world, "agent", MAIN, 10);
@@ -108,7 +108,7 @@ fn an_agent_goes_on_landing_during_the_stop_of_a_drill() {
 
 #[test]
 fn the_rollback_of_an_agents_landing_on_the_scratch_branch_is_an_error() {
-    let mut world = gated(LATEST_LEVEL);
+    let mut world = gated();
     let intent = land_on(&mut world, "agent", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
     assert_eq!(numbers(&world, "agent"), [4, 4, 1]);
@@ -118,20 +118,9 @@ fn the_rollback_of_an_agents_landing_on_the_scratch_branch_is_an_error() {
 #[test]
 fn an_operators_landing_on_another_branch_is_no_drill() {
     for branch in [MAIN, "refs/heads/redlatch-drill-2"] {
-        let mut world = gated(LATEST_LEVEL);
+        let mut world = gated();
         let intent = land_on(&mut world, "governor", branch, 9);
         roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
         assert!(has_refused_work(&world), "{branch}");
     }
-}
-
-#[test]
-fn below_level_11_a_mode_needs_no_rollback_and_no_landing_is_a_drill() {
-    let mut world = gated(TEAM_LEVEL - 1);
-    propose(&mut world, to_policy).unwrap();
-    world.measure("reviewer");
-    let intent = land_on(&mut world, "governor", DRILL_BRANCH, 9);
-    roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
-    let evidence = &world.state.authority.evidence;
-    assert_eq!((evidence.drill, evidence.measurings.len()), (None, 1));
 }

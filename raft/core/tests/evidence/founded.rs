@@ -62,18 +62,13 @@ fn the_report_on_the_highest_tier_lists_a_missing_rollback_once() {
 }
 
 #[test]
-fn a_kernel_requires_only_a_present_rule_from_its_level_on() {
+fn a_kernel_requires_only_a_present_rule() {
     for has_rule in [true, false] {
         let mut genesis = development_genesis();
         genesis.kernel.evidence_rule_required = true;
         genesis.constitution.evidence_optional = has_rule.then(|| Box::new(EvidenceRuleV1::new(Vec::new())));
         assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), has_rule);
     }
-    let mut world = World::with_rule_at(FOUNDED_RULE_LEVEL - 1, |_| {});
-    let act = requirement(&world, true);
-    assert_leaves_no_leaf(&mut world, act);
-    drill(&mut world, &mut Outbox::new(), 9, OutcomeKind::Done);
-    assert_eq!(world.state.authority.evidence.drill, None, "earlier builds must reach the same state");
 }
 
 #[test]

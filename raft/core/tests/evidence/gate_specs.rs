@@ -64,18 +64,3 @@ fn an_earlier_build_finds_no_value_that_meets_a_specification() {
         assert!(!metric.is_met_by(&value), "{value}");
     }
 }
-
-#[test]
-fn below_its_level_a_specification_gets_the_refusals_of_earlier_builds() {
-    let mut world = World::with_measurers_at(TEAM_LEVEL - 1);
-    let rule = || rule_change(|it| with_spec(&mut it.releases[0]));
-    assert_eq!(world.refused_change(rule()), Refusal::KernelFloor);
-    let mut manifest = manifest();
-    let brief = MissionActV1::New(Box::new(manifest.brief(id("agent"), None)));
-    let draft = world.act_command(AGENT, "agent", WORK, brief);
-    assert_eq!(world.refused(draft), Refusal::Incomplete);
-    super::runner_builds::with_builders(&mut manifest.terms);
-    let order = EvidenceActV1::OrderBuild(Box::new(manifest.order()));
-    assert_eq!(world.attest("agent", &order), Err(Refusal::Incomplete));
-    World::with_measurers().make_change(rule());
-}

@@ -80,35 +80,6 @@ fn refuses_an_invalid_rule() {
 }
 
 #[test]
-fn below_its_level_evidence_leaves_no_leaf_and_an_upgrade_keeps_open_intents() {
-    let mut world = World::with_measurers_at(EVIDENCE_LEVEL - 1);
-    for change in [
-        rule_change(|_| {}),
-        ActionPayload::EvidenceChange(None),
-        world.amendment(|it| it.evidence_optional = Some(Box::new(small_rule()))),
-    ] {
-        let command = world.freeze_command(GOVERNOR, "governor", &world.change(change));
-        assert_leaves_no_leaf(&mut world, command);
-    }
-    let release = MissionActV1::New(Box::new(release_manifest().brief(id("agent"), None)));
-    for command in [
-        world.act_command(AGENT, "agent", WORK, release),
-        world.evidence_command("governor", &EvidenceActV1::Request(world.cohort("agent"))),
-    ] {
-        assert_leaves_no_leaf(&mut world, command);
-    }
-
-    let intent = propose(&mut world, to_a2).unwrap();
-    assert_eq!(world.intent(intent).measured_optional, None);
-    world.raise_level(EVIDENCE_LEVEL);
-    let (promotion, _) = world.commit_approved(intent);
-    world.ok(RawCommand::Activate(promotion));
-    world.make_change(rule_change(|_| {}));
-    assert_eq!(missing(&mut world, |it| it.promotion_to(Tier::A3)), no_measurement());
-    assert_replays(&world);
-}
-
-#[test]
 fn a_production_genesis_can_have_a_valid_rule() {
     for (canary_actions, is_accepted) in [(1, true), (0, false)] {
         let mut genesis = development_genesis();

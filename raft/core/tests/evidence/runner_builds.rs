@@ -2,8 +2,6 @@
 
 use super::*;
 
-const LATER_TERMS: [Change<ReleaseTermsV1>; 3] = [with_builders, with_metric, with_threat];
-
 pub(super) fn with_builders(terms: &mut ReleaseTermsV1) {
     let [command, artifact, sbom, rollback_plan] = ["make", "dist/*", "sbom", "plan"].map(Text::lossy);
     terms.build_optional =
@@ -193,27 +191,5 @@ fn an_approval_answers_each_threat_and_names_its_model_but_a_rejection_need_not(
             assert_eq!(world.attest("reviewer", &act), Err(Refusal::Incomplete));
         }
         world.attest("reviewer", &review(&world, verdict, "small", answers)).unwrap();
-    }
-}
-
-#[test]
-fn below_their_level_builds_metrics_and_threats_leave_no_leaf() {
-    let mut world = World::with_measurers_at(RELEASE_BUILD_LEVEL - 1);
-    for change in LATER_TERMS {
-        let rule = world.change(rule_change(|it| change(&mut it.releases[0])));
-        for command in [world.freeze_command(GOVERNOR, "governor", &rule), draft(&mut world, &manifest(change))] {
-            assert_leaves_no_leaf(&mut world, command);
-        }
-    }
-    let plain = release_manifest();
-    world.open_release(&plain);
-    for act in [
-        order(&plain),
-        build(&plain),
-        measured_gate(&world, Some("1")),
-        review(&world, ReviewVerdict::Approve, "", &[]),
-    ] {
-        let command = world.evidence_command("runner", &act);
-        assert_leaves_no_leaf(&mut world, command);
     }
 }

@@ -1,8 +1,8 @@
 //! The hosts that the checks of a run have asked for.
 
-use redlatch_types::limits::{CHECK_HOSTS_MAX, USAGE_LEVEL};
+use redlatch_types::limits::CHECK_HOSTS_MAX;
 
-use super::runs::{failure, run_at_level};
+use super::runs::failure;
 use super::*;
 
 fn traffic(contacted: &str, refused: usize) -> TrafficV1 {
@@ -40,14 +40,10 @@ fn only_the_checks_of_a_run_add_to_the_privacy_receipt_also_after_its_end() {
 }
 
 #[test]
-fn refuses_traffic_below_its_level_or_outside_the_terms() {
-    for (mut world, traffic, refusal) in [
-        (run_at_level(USAGE_LEVEL - 1, RunPhase::Gate), traffic("listed", 0), Refusal::FeatureLevel),
-        (World::awaiting_check_with_host(), traffic("unlisted", 0), Refusal::StaleScope),
-        (World::awaiting_check_with_host(), traffic("listed", CHECK_HOSTS_MAX + 1), Refusal::StaleScope),
-        (World::awaiting_check_with_host(), TrafficV1::default(), Refusal::StaleScope),
-    ] {
+fn refuses_traffic_outside_the_terms() {
+    for traffic in [traffic("unlisted", 0), traffic("listed", CHECK_HOSTS_MAX + 1), TrafficV1::default()] {
+        let mut world = World::awaiting_check_with_host();
         let command = report(&mut world, 99, GateVerdict::Passed, traffic);
-        assert_eq!(world.apply(command).reply.err(), Some(refusal));
+        assert_eq!(world.apply(command).reply.err(), Some(Refusal::StaleScope));
     }
 }

@@ -1,9 +1,7 @@
 //! Before a mission opens: brief, readiness, confirmation, queue and slot.
 
 use redlatch_journal::Authority;
-use redlatch_types::limits::{
-    MISSION_BYTES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_LEVEL, MISSION_STEPS_MAX, MISSIONS_LIVE_MAX,
-};
+use redlatch_types::limits::{MISSION_BYTES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_STEPS_MAX, MISSIONS_LIVE_MAX};
 
 use super::*;
 
@@ -147,16 +145,9 @@ fn ksp_g15_only_a_person_locks_a_scope() {
 
 #[test]
 fn only_missions_land_on_the_refs_that_the_constitution_lists() {
-    let listed = |world: &World| {
-        let main = ResourceScope { repository: id("repo"), ref_prefix: Text::lossy(MAIN) };
-        world.amendment(|it| it.mission_refs = vec![main])
-    };
-    let mut earlier = World::at_level(MISSION_LEVEL - 1);
-    let amendment = listed(&earlier);
-    assert_eq!(earlier.refused_change(amendment), Refusal::FeatureLevel);
     let mut world = World::with_runner();
-    let amendment = listed(&world);
-    world.make_change(amendment);
+    let main = ResourceScope { repository: id("repo"), ref_prefix: Text::lossy(MAIN) };
+    world.make_change(world.amendment(|it| it.mission_refs = vec![main]));
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
     let alone = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(alone), Refusal::UnknownMission);
@@ -240,26 +231,6 @@ fn the_texts_of_a_command_have_a_limited_size() {
     assert_eq!(refusal, Refusal::LimitExceeded);
     let refusal = refused_act(&mut world, mission, notes(most - 1));
     assert_eq!(refusal, Refusal::NotProven, "its size is allowed");
-}
-
-/// Earlier builds cannot read these commands, so they write no audit line for them.
-#[test]
-fn writes_no_leaf_about_missions_below_their_feature_level() {
-    let mut later = World::with_runner();
-    let mission = later.propose_mission(short_brief());
-    let new = MissionActV1::New(Box::new(brief()));
-    let mut world = World::at_level(MISSION_LEVEL - 1);
-    let commands = [
-        world.act_command(AGENT, "agent", MissionNumber(1), new),
-        later.alice_answers(mission, MissionDecision::Confirm),
-        later.readback(mission, &short_brief().steps[0], digest("content")),
-    ];
-    let leaves = world.leaves.len();
-    for command in commands {
-        assert_eq!(world.refused(command), Refusal::FeatureLevel);
-    }
-    assert_eq!(world.leaves.len(), leaves);
-    assert_eq!(world.state.authority.missions, None);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Several agents answer under seal, and a chair decides.
 
-use redlatch_types::limits::{RUN_GRACE_SECONDS, SCOPE_LEVEL};
+use redlatch_types::limits::RUN_GRACE_SECONDS;
 
 use super::runs::{duties, next_event, sources, stall};
 use super::*;
@@ -109,22 +109,6 @@ fn a_step_is_not_proven_while_a_red_stops_its_chair_or_after_a_rejection() {
     assert_eq!(stall(&world), Some(Stall::Rejected));
     let step = world.mission(WORK).current_step();
     assert_eq!((step, world.mission(WORK).path[0].proof), (Some(0), None));
-}
-
-#[test]
-fn below_level_10_a_rejected_step_is_not_proven_while_a_red_delays_the_founders_question() {
-    let mut world = World::with_crew_at(SCOPE_LEVEL - 1);
-    world.start_mission(brief_with_step(with_panel_terms(blocker("any").contract)));
-    let claim = MissionActV1::Claim(ClaimV1 { value: digest("solved"), note: LongText::default(), used: Vec::new() });
-    assert_eq!(world.act_as("agent", claim.clone()), Err(Refusal::WrongState));
-    all_answer(&mut world);
-    let latch = world.latch(Outbox::new().red(&world, &RedScope::Subject(id("agent"))));
-    assert_eq!(duties(&world, "reviewer"), []);
-    choose(&mut world, "reviewer", ReviewVerdict::Reject).unwrap();
-    assert_eq!(world.act_as("agent", claim), Err(Refusal::WrongState));
-    world.stop(latch);
-    world.make_change(reset(&[1]));
-    assert_eq!(stall(&world), Some(Stall::Rejected));
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! A RED stops the steps of a mission. It also stops the proofs of runners, but no answer of a person.
 
 use redlatch_types::event::Event;
-use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::{Bytes, TransactionId};
 
 use super::*;
@@ -82,20 +81,6 @@ fn a_red_stops_the_proof_of_a_tool_but_no_consent_and_no_confirmation() {
     let proof = world.reading(unproven, &brief_with_readiness().steps[0], receipt);
     assert_eq!(world.refused(proof), Refusal::RedLatched);
     alice_says(&mut world, mission, MissionDecision::Approve);
-    alice_says(&mut world, mission, MissionDecision::Confirm);
-    assert_eq!(slot(&world), None);
-    world.stop(latch);
-    world.make_change(reset(&[1]));
-    assert_eq!(slot(&world), Some(mission));
-}
-
-#[test]
-fn below_level_10_a_red_stops_no_readiness_and_no_confirmation() {
-    let mut world = World::with_runner_at(SCOPE_LEVEL - 1);
-    let mission = world.propose_mission(brief_with_readiness());
-    let red = Outbox::new().red(&world, &RedScope::Mission(mission.id()));
-    let latch = world.latch(red);
-    prove_readiness(&mut world, mission);
     alice_says(&mut world, mission, MissionDecision::Confirm);
     assert_eq!(slot(&world), None);
     world.stop(latch);

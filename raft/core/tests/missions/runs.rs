@@ -2,7 +2,7 @@
 
 use redlatch_types::Bytes;
 use redlatch_types::event::Event;
-use redlatch_types::limits::{LATEST_LEVEL, MISSION_LEVEL, RUN_GRACE_SECONDS};
+use redlatch_types::limits::{LATEST_LEVEL, RUN_GRACE_SECONDS};
 
 use super::*;
 
@@ -317,29 +317,4 @@ fn a_declined_acceptance_returns_the_mission_to_its_first_agent() {
     let mut world = run_in(RunPhase::Landed);
     alice_says(&mut world, WORK, MissionDecision::Decline);
     assert_eq!(world.mission(WORK).agent, id("agent"));
-}
-
-#[test]
-fn below_their_level_runs_leave_no_leaf_and_no_state() {
-    let mut world = World::with_runner_at(MISSION_LEVEL);
-    world.start_mission(short_brief());
-    let mut timed = blocker("timed");
-    timed.contract.terms.deadline_seconds_optional = Some(1);
-    let mut commands = vec![world.readback(WORK, &timed.contract, Digest::ZERO)];
-    for act in [
-        MissionActV1::New(Box::new(brief_with_step(work_contract(|_| {})))),
-        MissionActV1::Branch(Box::new(timed)),
-        MissionActV1::Branch(Box::new(BranchV1 { kind: BranchKind::CarryForward, ..blocker("notes") })),
-        MissionActV1::Run(Digest::ZERO, Box::new(RunActV1::Clean)),
-        MissionActV1::Note(LongText::lossy("a note")),
-    ] {
-        commands.push(world.act_command(AGENT, "agent", WORK, act));
-    }
-    for outcome in world.apply_together(commands) {
-        assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-    }
-    open(&mut world, WORK, &blocker("any"));
-    solve(&mut world, WORK);
-    world.act(WORK, MissionActV1::Assign(id("other")));
-    assert_eq!(world.mission(WORK).work, Default::default());
 }

@@ -1,6 +1,6 @@
 //! Workers that prove their readiness before the mission opens, and what a delegation keeps of the seats.
 
-use redlatch_types::limits::{READY_TRIES_MAX, USAGE_LEVEL};
+use redlatch_types::limits::READY_TRIES_MAX;
 
 use super::delegation::delegation;
 use super::runs::duties;
@@ -92,16 +92,6 @@ fn a_delegation_keeps_the_setup_and_the_instructions() {
     assert_eq!(delegate(Vec::new(), "make tools"), Err(Refusal::Unauthorized));
     assert_eq!(delegate(step().terms.seats, "make more"), Err(Refusal::Unauthorized));
     assert_eq!(delegate(step().terms.seats, "make tools"), Ok(()));
-}
-
-#[test]
-fn seats_and_their_commands_need_feature_level_10() {
-    let mut world = World::with_crew_at(USAGE_LEVEL - 1);
-    world.start_mission(brief_with_step(work_contract(|_| {})));
-    let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
-    assert_eq!(world.refused(waiver), Refusal::FeatureLevel);
-    assert_eq!(world.report_as("worker", RunActV1::Ready), Err(Refusal::FeatureLevel));
-    assert_eq!(world.act_as("agent", MissionActV1::New(Box::new(brief_with_step(step())))), Err(Refusal::FeatureLevel));
 }
 
 #[test]

@@ -9,11 +9,7 @@ const UNCLAIMED: [&str; 10] =
 
 /// A request that persons decide, in this phase.
 fn request_in(phase: &str) -> (World, Digest) {
-    request_at_level(LATEST_LEVEL, phase)
-}
-
-fn request_at_level(level: u64, phase: &str) -> (World, Digest) {
-    let mut world = World::with_queue_at(level);
+    let mut world = World::with_queue();
     let request = world.ask(UNGRANTED, 2);
     world.carry_to(request, phase);
     (world, request)
@@ -155,15 +151,13 @@ fn a_recovery_ends_the_requests_of_the_backup() {
 
 #[test]
 fn a_request_expires_on_time_and_a_committed_one_loses_its_claim() {
-    for (level, phase, lifetime, end) in [
-        (LATEST_LEVEL, "build", DAY_MS, "expired"),
-        (LATEST_LEVEL, "persons", DAY_MS, "expired"),
-        (LATEST_LEVEL, "commit", DAY_MS, "expired"),
-        (LATEST_LEVEL, "claim", QUEUE_EFFECT_DEADLINE_MS, "drop"),
-        // Below level 11, the missed claim ends the request.
-        (TEAM_LEVEL - 1, "claim", QUEUE_EFFECT_DEADLINE_MS, "not_moved"),
+    for (phase, lifetime, end) in [
+        ("build", DAY_MS, "expired"),
+        ("persons", DAY_MS, "expired"),
+        ("commit", DAY_MS, "expired"),
+        ("claim", QUEUE_EFFECT_DEADLINE_MS, "drop"),
     ] {
-        let (mut world, request) = request_at_level(level, phase);
+        let (mut world, request) = request_in(phase);
         world.tick(world.now() + lifetime - 1);
         assert_eq!(world.phase(request), phase);
         world.tick(world.now() + 1);
@@ -221,18 +215,15 @@ fn fail_push(world: &mut World) {
 
 #[test]
 fn a_push_that_dies_is_decided_again_a_few_times() {
-    // Below level 11, COMMIT spends the approval.
-    for (level, asks_again) in [(LATEST_LEVEL, false), (TEAM_LEVEL - 1, true)] {
-        let (mut world, request) = request_at_level(level, "outcome");
-        for _ in 0..REQUEST_PUSH_RETRIES_MAX {
-            fail_push(&mut world);
-            let phases = world.carry_to(request, "outcome");
-            assert_eq!((phases.contains("authorize"), phases.contains("persons")), (true, asks_again), "{phases}");
-        }
+    let (mut world, request) = request_in("outcome");
+    for _ in 0..REQUEST_PUSH_RETRIES_MAX {
         fail_push(&mut world);
-        assert_eq!(world.phase(request), "not_moved");
-        assert_replays(&world);
+        let phases = world.carry_to(request, "outcome");
+        assert!(phases.contains("authorize") && !phases.contains("persons"), "{phases}");
     }
+    fail_push(&mut world);
+    assert_eq!(world.phase(request), "not_moved");
+    assert_replays(&world);
 }
 
 #[test]

@@ -119,12 +119,3 @@ fn a_request_that_waits_for_approvals_on_the_forge_blocks_no_other() {
     world.end_request("gate", waiting, RequestEnd::Withdrawn).unwrap();
     assert_replays(&world);
 }
-
-#[test]
-fn below_its_level_no_constitution_has_rules_for_pull_requests() {
-    let mut world = World::with_runner_at(QUEUE_LEVEL - 1);
-    let amendment = world.change(world.amendment(|it| it.forges = vec![it.forge_rules_of(&id("repo"))]));
-    let command = world.freeze_command(GOVERNOR, "governor", &amendment);
-    let outcome = world.apply(command);
-    assert_eq!((outcome.reply, outcome.events), (Err(Refusal::FeatureLevel), Vec::new()));
-}

@@ -113,35 +113,11 @@ fn persons_read_every_weakened_test_and_no_low_risk() {
 }
 
 #[test]
-fn below_level_11_an_option_is_an_invalid_path_and_a_finding_is_no_warning() {
-    let mut world = World::with_queue_at(TEAM_LEVEL - 1);
-    let refusal = |world: &mut World, path: &str| {
-        let proposal = world.change(world.amendment(|it| it.checks[0].defining_paths.push(Text::lossy(path))));
-        let command = world.freeze_command(GOVERNOR, "governor", &proposal);
-        let outcome = world.apply(command);
-        (outcome.reply.err(), outcome.events.len())
-    };
-    let invalid = refusal(&mut world, "/other");
-    assert!(invalid.0.is_some());
-    assert_eq!(refusal(&mut world, "/tries=2"), invalid);
-    let request = world.ask("agent", 2);
-    try_once(&mut world, request, pass_weakened);
-    assert!(!world.carry_to(request, "landed").contains("persons"));
-}
-
-#[test]
-fn below_level_11_a_long_host_is_an_invalid_host() {
-    let outcome = |mut world: World, hosts: &[redlatch_types::Name]| {
-        let proposal = world.change(world.amendment(|it| it.checks[0].terms.hosts = hosts.to_vec()));
-        let command = world.freeze_command(GOVERNOR, "governor", &proposal);
-        let outcome = world.apply(command);
-        (outcome.reply.err(), outcome.events.len())
-    };
+fn a_check_can_name_a_long_host() {
+    let mut world = World::with_queue();
     let long = redlatch_types::endpoint::parse_all(&["a".repeat(65)]).expect("a host");
-    let invalid = outcome(World::with_queue_at(TEAM_LEVEL - 1), &["a/443".parse().expect("a name")]);
-    assert!(invalid.0.is_some());
-    assert_eq!(outcome(World::with_queue_at(TEAM_LEVEL - 1), &long), invalid);
-    assert_eq!(outcome(World::with_queue(), &long).0, None);
+    world.make_change(world.amendment(|it| it.checks[0].terms.hosts.clone_from(&long)));
+    assert_eq!(world.governance().constitution.checks[0].terms.hosts, long);
 }
 
 #[test]

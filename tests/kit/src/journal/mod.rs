@@ -4,8 +4,8 @@
 //! All signatures are real. The quorum's group key is a single Ed25519 key here, because a group
 //! signature is an ordinary Ed25519 signature for the journal (RFC 9591).
 //!
-//! Every world is at [`LATEST_LEVEL`]. Name a lower level only to test that an old rule stays exact, or to test the
-//! raise. A world proves its stop path by itself, unless a test clears [`World::sends_pulses`].
+//! Every world is at [`LATEST_LEVEL`]. Name a lower level only to test the raise, or to compare an old rule with
+//! today's. A world proves its stop path by itself, unless a test clears [`World::sends_pulses`].
 
 #![allow(
     dead_code,
