@@ -47,7 +47,14 @@ const FIRST: Format = Format {
     finish_open_work: |saved| {
         let altered = saved.run("receipt verify ../auditor/altered.tlog-proof --policy ../auditor/trust-policy.txt");
         assert_eq!(altered.code, Some(1), "{altered:#?}");
-        saved.decide("grant restore");
+        // Below level 9 a reset keeps no tier to restore, so persons promote the agent step by step.
+        for _ in ["A1", "A2", "A3"] {
+            let grants = saved.ask("governance")["grants"].as_array().expect("a list").clone();
+            let grant = grants.iter().find(|it| it["subject"] == "agent").and_then(|it| it["grant"].as_str());
+            let plan = "../auditor/trust-policy.txt";
+            let grant = grant.expect("a grant");
+            saved.decide(&format!("grant promote --replaces {grant} --dataset {plan} --rollback-plan {plan}"));
+        }
     },
     land: land_with_evidence,
 };

@@ -181,7 +181,7 @@ impl<'a> Writer<'a> {
             ("PathBuf", []) => plain("path", Value::Null),
             ("SocketAddr", []) => plain("address", Value::Null),
             ("bool", []) => plain("boolean", false.into()),
-            ("u16" | "u32" | "u64" | "usize" | "i64", []) => plain("integer", 0.into()),
+            ("u8" | "u16" | "u32" | "u64" | "usize" | "i64", []) => plain("integer", 0.into()),
             ("f64", []) => plain("number", 0.into()),
             ("Option", [inner]) => with_prefix("", self.kind(inner, near, key, is_listed)?),
             ("Vec" | "BTreeSet", [inner]) => with_prefix("list of ", self.kind(inner, near, key, true)?),

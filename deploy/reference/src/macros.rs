@@ -30,7 +30,7 @@ pub(crate) fn definitions(call: &Macro) -> Result<Vec<Definition>> {
             Ok(vec![head.with_variants(&call.parse_body_with(Punctuated::parse_terminated)?)?])
         }
         // These macros define no type that the pages need.
-        "macro_rules" | "record" | "refusals" | "thread_local" => Ok(Vec::new()),
+        "macro_rules" | "record" | "refusals" | "thread_local" | "through_stored_form" => Ok(Vec::new()),
         other => Err(format!("the generator does not understand {other}!").into()),
     }
 }

@@ -236,7 +236,7 @@ impl Writer {
     fn field_kind(&self, field: &Definition) -> Result<String> {
         let note = match field.get("cbor.skip_if") {
             None => "",
-            Some("is_false") => ", left out if false",
+            Some(test) if test.ends_with("is_false") => ", left out if false",
             Some(test) if test.ends_with("::is_empty") => ", left out if empty",
             Some(test) => return Err(format!("the generator does not understand {test}").into()),
         };

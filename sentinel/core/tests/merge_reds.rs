@@ -45,8 +45,9 @@ impl Bench {
         self.world.ok(command);
         let mut frozen = self.world.events.iter().rfind(|it| matches!(it, Event::Frozen(..))).unwrap().clone();
         // The judge reads only the leaf, so the journal needs no such mission.
-        if let Event::Frozen(_, _, intent, _) = &mut frozen {
+        if let Event::Frozen(digest, _, intent, _) = &mut frozen {
             intent.mission_id_optional = Some(id(mission));
+            *digest = intent.digest();
         }
         let freeze = prove(self.world.scope(), &frozen);
         let governance = self.world.governance();

@@ -138,7 +138,7 @@ async fn denies_a_push_if_a_red_arrives_after_the_claim() {
 async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use redlatch_kit::journal::NO_COMMIT;
     use redlatch_types::Bytes;
-    use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
+    use redlatch_types::limits::SCOPE_LEVEL;
     use redlatch_types::records::{ActionPayload, BaseV1, ProtectionV1, Text, Tier};
 
     let bench = Bench::new().await;
@@ -146,6 +146,8 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use_patient_hold_line(&bench);
     let scratch = "refs/heads/scratch";
     bench.cluster.world(|world| {
+        // A held organism's gate still carries out what an old level has decided.
+        world.governance_mut().feature_level = SCOPE_LEVEL - 1;
         world.land(scratch, NO_COMMIT, 1);
         let protection = ProtectionV1 {
             ref_prefixes: vec![Text::lossy("refs/heads/release/")],
@@ -162,9 +164,6 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
             if let ActionPayload::Land(land) = &mut proposal.payload {
                 land.new = Bytes(hex::decode(b).expect("hex"));
             }
-            // Only a landing that was decided before the upgrade can have a free base.
-            let level = if base.is_some() { SCOPE_LEVEL - 1 } else { LATEST_LEVEL };
-            world.state.authority.governance.as_mut().expect("founded").feature_level = level;
             let intent = world.freeze_as("agent", &proposal).expect("accepted");
             world.commit_approved(intent);
             intent
