@@ -91,8 +91,12 @@ impl Bench {
     }
 
     pub async fn with_format(format: &str) -> Bench {
+        Bench::found(format, redlatch_types::limits::LATEST_LEVEL).await
+    }
+
+    pub async fn found(format: &str, feature_level: u64) -> Bench {
         let folder = tempfile::tempdir().expect("a folder");
-        let cluster = crate::cluster::start();
+        let cluster = crate::cluster::start(feature_level);
         let mut bench = Bench {
             folder,
             cluster,
@@ -124,7 +128,7 @@ impl Bench {
     }
 
     async fn organism(&mut self) {
-        let genesis = crate::cluster::genesis();
+        let genesis = self.cluster.genesis();
         let command::RawCommand::Bootstrap(envelope) = seal_genesis(&genesis) else {
             panic!("a genesis");
         };
@@ -144,7 +148,7 @@ impl Bench {
             self.addresses.insert(name, address.to_string());
         }
         let tls = self.identity(&authority, organism, Role::Actuator, "actuator");
-        self.actuator.serve(&Credentials::load(&tls).expect("credentials")).await;
+        self.actuator.serve(&Credentials::load(&tls).expect("credentials"), genesis.scope()).await;
         let tls = self.identity(&authority, organism, Role::Sentinel, "sentinel");
         self.sentinel.serve(&Credentials::load(&tls).expect("credentials")).await;
         for (role, name, n) in

@@ -11,19 +11,19 @@ use redlatch_types::records::{ActorKind, GenesisV1};
 pub const RUNNER: u8 = 13;
 
 /// The genesis of the shared test world, with a runner in addition.
-pub fn genesis() -> GenesisV1 {
+fn genesis(feature_level: u64) -> GenesisV1 {
     let mut parties = parties();
     parties.subjects.push(Subject {
         subject_id: id("runner"),
         actor_kind: ActorKind::Runner,
         public_key: key(RUNNER).public_key(),
     });
-    development::genesis(parties)
+    development::genesis_at(parties, feature_level)
 }
 
 /// Three nodes and three verifiers cosign the receipts of this cluster.
-pub fn start() -> Cluster {
-    let cluster = Cluster::with_quorum_key(genesis());
+pub fn start(feature_level: u64) -> Cluster {
+    let cluster = Cluster::with_quorum_key(genesis(feature_level));
     let mut shared = cluster.lock();
     (shared.cosigners, shared.witnesses) = (vec![1, 2, 3], 3);
     shared.view = Some(View {

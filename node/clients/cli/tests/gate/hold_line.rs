@@ -14,7 +14,7 @@ use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, Sco
 use tonic::{Request, Response, Status};
 
 use crate::bench::Bench;
-use crate::cluster::{NodeBehaviour, genesis};
+use crate::cluster::NodeBehaviour;
 use crate::world::{ACTUATOR, Outbox, key};
 
 const MAIN: &str = "refs/heads/main";
@@ -23,6 +23,7 @@ const MAIN: &str = "refs/heads/main";
 #[derive(Default)]
 pub struct ActuatorState {
     address: Option<SocketAddr>,
+    scope: Option<Scope>,
     /// The held scopes, and the number of the first question for which they count.
     held: (usize, Vec<RedScope>),
     /// How many questions it has answered.
@@ -35,7 +36,8 @@ pub struct ActuatorState {
 pub struct FakeActuator(Arc<Mutex<ActuatorState>>);
 
 impl FakeActuator {
-    pub async fn serve(&self, credentials: &Credentials) {
+    pub async fn serve(&self, credentials: &Credentials, scope: Scope) {
+        self.lock().scope = Some(scope);
         let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = Listener::bind(anywhere, credentials, &[Role::Gate], Limits::default());
         let listener = listener.await.expect("bound");
@@ -78,7 +80,7 @@ impl HoldLine for FakeActuator {
             sentinel: SentinelLine::Beating,
             seen_outbox_epoch: OutboxEpoch(0),
         };
-        let scope = Scope { organism_id: genesis().organism_id(), organism_epoch: 1 };
+        let scope = state.scope.expect("the actuator must be running");
         let permit_beat = Envelope::seal(scope, &key(ACTUATOR), &beat).to_canonical();
         Ok(Response::new(v1::PermitResponse { permit_beat }))
     }
@@ -141,13 +143,12 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use redlatch_types::limits::SCOPE_LEVEL;
     use redlatch_types::records::{ActionPayload, BaseV1, ProtectionV1, Text, Tier};
 
-    let bench = Bench::new().await;
+    // A held organism's gate still carries out what an old level has decided.
+    let bench = Bench::found("sha1", SCOPE_LEVEL - 1).await;
     let [_, b, _] = bench.first_commits();
     use_patient_hold_line(&bench);
     let scratch = "refs/heads/scratch";
     bench.cluster.world(|world| {
-        // A held organism's gate still carries out what an old level has decided.
-        world.governance_mut().feature_level = SCOPE_LEVEL - 1;
         world.land(scratch, NO_COMMIT, 1);
         let protection = ProtectionV1 {
             ref_prefixes: vec![Text::lossy("refs/heads/release/")],
