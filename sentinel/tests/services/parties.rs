@@ -23,7 +23,7 @@ use redlatch_sentinel::rules::{RulesConfig, rules};
 use redlatch_sentinel::signals::{SignalConfig, signals};
 use redlatch_sentinel::{Counter, SentinelParts, SentinelProcess};
 use redlatch_service::diagnostics::{Readiness, Registry};
-use redlatch_service::store::SimDisk;
+use redlatch_service::store::{SimDisk, SimStore};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::*;
@@ -34,6 +34,7 @@ use tokio::task::JoinHandle;
 use tonic::Status;
 
 use crate::cluster::{self, OPERATOR};
+use crate::wait_until;
 use crate::world::journal::{ACTUATOR, ROOT, SENTINEL};
 use crate::world::{key, policy};
 
@@ -186,7 +187,7 @@ impl Parties {
     ) -> Result<(Running, Readiness), redlatch_sentinel::StartFailure> {
         let readiness = Readiness::new();
         let parts = SentinelParts {
-            store: self.sentinel_disk.open().unwrap(),
+            store: open_when_free(&self.sentinel_disk).await,
             genesis: self.genesis(),
             policy: policy(self.scope()),
             key: self.own_key(self.sentinel_key),
@@ -224,7 +225,7 @@ impl Parties {
     pub(crate) async fn try_actuator(&mut self) -> Result<(Running, Readiness), redlatch_actuator::StartFailure> {
         let readiness = Readiness::new();
         let parts = ActuatorParts {
-            store: self.actuator_disk.open().unwrap(),
+            store: open_when_free(&self.actuator_disk).await,
             genesis: self.genesis(),
             policy: policy(self.scope()),
             key: self.own_key(self.actuator_key),
@@ -377,4 +378,15 @@ pub(crate) fn red_of(entry: &Envelope) -> (Option<RedScope>, String) {
 /// Why a process has ended.
 fn end_reason<E: std::fmt::Display>(ended: Result<(), E>) -> String {
     ended.map_or_else(|error| error.to_string(), |()| "stopped".to_owned())
+}
+
+/// A stopped party runs in this process, so one of its tasks can hold the store a moment longer.
+async fn open_when_free(disk: &SimDisk) -> SimStore {
+    let mut store = None;
+    wait_until("the disk is free", || {
+        store = disk.open().ok();
+        std::future::ready(store.is_some())
+    })
+    .await;
+    store.unwrap()
 }
