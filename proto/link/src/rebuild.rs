@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::process::Output;
 
 use futures::future::BoxFuture;
+use redlatch_types::limits::NOTE_LEVEL;
 use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, RollbackOrderV1, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
@@ -211,11 +212,12 @@ impl<'a> Rebuild<'a> {
     }
 
     /// Returns the digest that persons sign to approve a change. It covers the old and new object and mode of each
-    /// touched path, the messages of the commits, and the files that define these checks.
+    /// touched path, the messages of the commits, and the files that define these checks. All parties must
+    /// get the same digest, so it follows the feature `level`.
     ///
     /// # Errors
     /// [`BuildError::Git`] if git fails.
-    pub async fn change_digest(&self, built: &Bytes, checks: &[&CheckV1]) -> Result<Digest, BuildError> {
+    pub async fn change_digest(&self, built: &Bytes, checks: &[&CheckV1], level: u64) -> Result<Digest, BuildError> {
         let built = &hex::encode(&built.0);
         let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &self.onto, built];
         let paths = self.run(&diff, b"").await?;
@@ -223,7 +225,9 @@ impl<'a> Rebuild<'a> {
         // If the agent has chosen that message, the request has its digest, and that digest is included.
         let last = if self.contains(built, &self.head).await? { &self.head } else { built };
         let mut messages = Vec::from_iter(self.request.message_digest().into_iter().flat_map(|it| it.0));
-        let ids = self.list(&self.onto, last, &[]).await?;
+        // The author's own merge commits stay in a fast-forward, but a rebase onto a moved branch drops them.
+        let filters: &[&str] = if level >= NOTE_LEVEL { &["--no-merges"] } else { &[] };
+        let ids = self.list(&self.onto, last, filters).await?;
         messages.extend(self.read_all(&ids, |it| Digest::of(&it.message).0).await?.concat());
         let is_defining = path_matcher(&Vec::from_iter(checks.iter().flat_map(|it| it.defining_paths.clone())));
         let files = self.run(&["ls-tree", "-r", "-z", built], b"").await?;

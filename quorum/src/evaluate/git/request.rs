@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
-use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1, LandingMethod};
+use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
+use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1, CheckV1, LandingMethod};
 use redlatch_types::{Bytes, Digest, Name};
 
 use super::command::Git;
@@ -82,7 +83,7 @@ impl RequestEvaluator {
             }
             if let Some(ChangeApprovalV1::Review(stated_digest, _) | ChangeApprovalV1::Approved(stated_digest, _)) =
                 intent.change_optional.as_deref()
-                && rebuild.change_digest(&land.new, &checks).await.map_err(|it| it.to_string())? != *stated_digest
+                && !has_digest(&rebuild, &land.new, &checks, stated_digest).await.map_err(|it| it.to_string())?
             {
                 return Ok(Report::against(format!(
                     "commit {} is another change than {stated_digest}",
@@ -95,6 +96,18 @@ impl RequestEvaluator {
         }
         Ok(Report { seen, ..Report::default() })
     }
+}
+
+/// Whether the change of a commit has this digest. The git gate may have built the commit before a raise of the feature
+/// level, so the digest of either level counts.
+async fn has_digest(
+    rebuild: &Rebuild<'_>,
+    commit: &Bytes,
+    checks: &[&CheckV1],
+    digest: &Digest,
+) -> Result<bool, BuildError> {
+    Ok(rebuild.change_digest(commit, checks, LATEST_LEVEL).await? == *digest
+        || rebuild.change_digest(commit, checks, WORK_LEVEL).await? == *digest)
 }
 
 impl Evaluator for RequestEvaluator {

@@ -486,7 +486,7 @@ impl Carried<'_> {
             return Ok((commit, Digest::ZERO));
         }
         let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&self.entry.request.land.resource));
-        let change = rebuild.change_digest(&commit, &checks).await?;
+        let change = rebuild.change_digest(&commit, &checks, self.rules.feature_level).await?;
         Ok((commit, change))
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use futures::future::BoxFuture;
 use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
 use redlatch_types::Bytes;
-use redlatch_types::limits::CHANGED_LINES_MAX;
+use redlatch_types::limits::{CHANGED_LINES_MAX, LATEST_LEVEL};
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
 use redlatch_types::records::{
     AskerV1, ChangedLinesV1, CheckTermsV1, CheckV1, GitRef, Owned, OwnerRule, Owners, PathRules, RequestedV1,
@@ -86,7 +86,8 @@ impl History {
             terms: CheckTermsV1::default(),
         };
         let built = self.build(method, head, onto).await.expect("no conflict");
-        Rebuild::new(&self.git, &self.request(method, head), onto).change_digest(&built, &[&check]).await.expect("read")
+        let request = self.request(method, head);
+        Rebuild::new(&self.git, &request, onto).change_digest(&built, &[&check], LATEST_LEVEL).await.expect("read")
     }
 }
 
@@ -120,7 +121,7 @@ async fn counted_build(
         let rebuild = Rebuild::new(&counted, request, onto);
         let built = rebuild.commit().await?;
         rebuild.check(&built).await?;
-        let change = rebuild.change_digest(&built, &[]).await?;
+        let change = rebuild.change_digest(&built, &[], LATEST_LEVEL).await?;
         Ok::<_, BuildError>((built, change))
     };
     let result = result.await;
@@ -413,6 +414,19 @@ fn changed_lines_do_not_depend_on_the_base_on_blanks_or_on_line_ends() {
 }
 
 #[tokio::test]
+async fn a_change_with_a_merge_commit_keeps_its_digest_when_the_branch_moves() {
+    let it = History::new(ObjectFormat::Sha1);
+    let side = it.commit(&it.root, "side", "");
+    it.commit(&it.root, "own", "");
+    it.run(&["merge", "-q", "--no-ff", "-m", "Merge the side", &hex::encode(&side.0)]);
+    let head = Bytes(hex::decode(it.run(&["rev-parse", "HEAD"])).expect("an id"));
+    let moved = it.commit(&it.root, "b", "");
+    for method in [Rebase, Merge, Squash] {
+        assert_eq!(it.change(method, &head, &moved).await, it.change(method, &head, &it.root).await, "{method}");
+    }
+}
+
+#[tokio::test]
 async fn only_touched_paths_messages_and_defining_files_change_the_digest() {
     let it = History::new(ObjectFormat::Sha1);
     let head = it.commit(&it.root, "a", "0\n2\n3\n4\n5\n");
@@ -483,7 +497,10 @@ async fn a_merge_or_squash_has_exactly_the_message_that_its_request_names() {
         assert_eq!(rebuild.check(&built).await, Ok(()));
         assert!(matches!(of_other.check(&built).await, Err(BuildError::Conflict(_))));
         assert!(rebuild.check(&it.build(method, &head, &it.root).await.expect("no conflict")).await.is_err());
-        assert_ne!(rebuild.change_digest(&built, &[]).await, of_other.change_digest(&built, &[]).await);
+        assert_ne!(
+            rebuild.change_digest(&built, &[], LATEST_LEVEL).await,
+            of_other.change_digest(&built, &[], LATEST_LEVEL).await
+        );
 
         let resource =
             GitRef { repository: "demo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
