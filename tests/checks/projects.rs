@@ -56,7 +56,14 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     clone.run("--deadline 1 land").assert_exit(UNAVAILABLE, &["is not running", "start it with redlatch dev"]);
     // Commit 18f018a7 has not written this file.
     std::fs::remove_file(clone.organism.join("made-for")).expect("removed");
+    // The hooks of another installation name that installation's program.
+    let hook = clone.organism.join("repositories/demo.git/hooks/pre-receive");
+    let installed = std::fs::read_to_string(&hook).expect("a hook");
+    let program = binary("redlatch").display().to_string();
+    assert!(installed.contains(&program), "{installed}");
+    std::fs::write(&hook, installed.replace(&program, "/opt/old/redlatch")).expect("writable");
     let again = dev(&clone, &options, &[]);
+    assert_eq!(std::fs::read_to_string(&hook).expect("a hook"), installed);
     clone.commit("code.sh", "false\n");
     clone.run("land").assert_exit(REFUSED, &["setup from the cache", "its base passes", "repair it"]);
     assert_eq!(cached(), 2);

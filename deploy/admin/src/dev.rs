@@ -106,6 +106,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     output::note(init::WARNING);
     let _lock = lock(folder)?;
     crew::configure(folder, &crew)?;
+    if !is_new {
+        copy::renew_hooks(folder)?;
+    }
     let binary = binary("redlatch-node")?;
     let mut processes = Processes::new(folder);
     processes.start()?;

@@ -11,6 +11,7 @@ use redlatch_client::git::{Git, USUAL_DEFAULTS, settings_around_caller};
 use redlatch_client::{Failure, escape};
 use redlatch_terminal::output;
 
+use crate::kinds::{GATE, configurations, repository};
 use crate::services::binary;
 
 #[cfg(test)]
@@ -24,7 +25,18 @@ pub(super) fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Fail
     for note in copy_repository(repo, gated)? {
         output::note(&escape::line(&note));
     }
-    install_gate(&gated.display().to_string(), organism)
+    install_gate(gated, organism, GATE.role)
+}
+
+/// Installs the hooks of every gated copy again. Hooks name the program that has installed them, and an older program
+/// cannot read the intents of a newer feature level.
+pub(super) fn renew_hooks(organism: &Path) -> Result<(), Failure> {
+    for (gate, file) in configurations(organism, &GATE)? {
+        if let Some(gated) = repository(&file, organism) {
+            install_gate(&gated, organism, &gate)?;
+        }
+    }
+    Ok(())
 }
 
 /// A repository on this machine.
@@ -196,11 +208,12 @@ fn link_files(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
+fn install_gate(gated: &Path, organism: &Path, gate: &str) -> Result<(), Failure> {
     // The hooks store this path. If it contained `..`, it would only work as long as the current folder exists.
     let organism = organism.canonicalize().map_err(FileError::io("find", organism))?;
     let mut install = Command::new(binary("redlatch")?);
-    install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism).args(["gate", "install", "--repo", gated]);
+    install.env_remove("REDLATCH_CONFIG").arg("--dir").arg(organism);
+    install.args(["--as", gate, "gate", "install", "--repo"]).arg(gated);
     let failed = |what: String| Failure::new(ExitCode::Error, format!("cannot install the git gate: {what}"));
     let output = install.output().map_err(|error| failed(error.to_string()))?;
     if !output.status.success() {

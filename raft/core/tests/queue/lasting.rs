@@ -197,10 +197,13 @@ fn weakened(receipt: &mut GateReceiptV1, test: &str, log: &str) {
 }
 
 #[test]
-fn another_log_is_no_new_warning_but_another_failed_test_is() {
+fn another_log_is_no_new_warning_but_another_failed_test_is_also_across_a_raise() {
     let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
-    for (second_run, is_new) in [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)] {
-        let mut world = World::with_queue();
+    let runs = [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)];
+    for (level, (second_run, is_new)) in
+        [NOTE_LEVEL - 1, NOTE_LEVEL].into_iter().flat_map(|it| runs.map(|run| (it, run)))
+    {
+        let mut world = World::with_queue_at(level);
         world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
         let (request, other) = (world.ask(UNGRANTED, 2), world.ask("agent", 4));
         world.carry_to(request, "checks");
@@ -208,24 +211,9 @@ fn another_log_is_no_new_warning_but_another_failed_test_is() {
         world.carry_to(request, "persons");
         world.carry_to(other, "landed");
         world.carry_to(request, "checks");
-        world.run_check(request, second_run).unwrap();
-        assert_eq!(world.carry_to(request, "landed").contains("persons"), is_new);
-    }
-}
-
-#[test]
-fn a_warning_of_level_11_is_the_same_warning_after_the_raise() {
-    let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
-    for (second_run, is_new) in [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)] {
-        let mut world = World::with_queue_at(NOTE_LEVEL - 1);
-        world.make_change(world.amendment(|it| it.checks[0].terms.test_paths = vec![Text::lossy("tests/**")]));
-        let (request, other) = (world.ask(UNGRANTED, 2), world.ask("agent", 4));
-        world.carry_to(request, "checks");
-        world.run_check(request, |it| weakened(it, "test_price", "0.1 s")).unwrap();
-        world.carry_to(request, "persons");
-        world.carry_to(other, "landed");
-        world.carry_to(request, "checks");
-        world.raise_level(NOTE_LEVEL);
+        if level < NOTE_LEVEL {
+            world.raise_level(NOTE_LEVEL);
+        }
         world.run_check(request, second_run).unwrap();
         assert_eq!(world.carry_to(request, "landed").contains("persons"), is_new);
         assert_replays(&world);
